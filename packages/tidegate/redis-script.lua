@@ -843,16 +843,16 @@ end
 if nextKey or list and list[nextCommand] then
   local scored, scoreText
   local knownKinds = { tb = nil }
-  local NO_EXTRAS = { choice = '', blockedUntil = 0, absentUntil = 0, isShared = true }
+  local NO_METADATA = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
   local policyOf = { nil }
   local states, peeked = { nil }, {}
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 81 then
-      if n <= 55 then
-        if n <= 42 then
-          if n <= 34 then
-            if n <= 19 then
+    if n <= 84 then
+      if n <= 58 then
+        if n <= 45 then
+          if n <= 37 then
+            if n <= 22 then
               if n <= 12 then
                 F[1] = function() -- runCommands
                   local from, isWatched = 3, false
@@ -863,22 +863,22 @@ if nextKey or list and list[nextCommand] then
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local costs = given[position + policyOf[position].shift]
-                    if costs then F[102](position, costs) end -- checkAny
+                    if costs then F[105](position, costs) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[24] or letter == 'c' and F[80] or letter == 'e' and F[125] or letter == 'g' and F[103] or letter == 'z' and F[128] or letter == 'b' and F[104] or letter == 'u' and F[106] or F[105] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
+                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[27] or letter == 'c' and F[137] or letter == 'e' and F[128] or letter == 'g' and F[106] or letter == 'z' and F[131] or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
-                      levels = F[72](levels, list[i]) -- addLevels
+                      levels = F[75](levels, list[i]) -- addLevels
                     end
                     run(first, last, unpack(list, last + 3, at - 1))
                     for i = first, levels and last or 0, 3 do
-                      F[72](levels, list[i]) -- addLevels
+                      F[75](levels, list[i]) -- addLevels
                     end
-                    if levels then F[73](levels) end -- pushLevels
+                    if levels then F[76](levels) end -- pushLevels
                   end
                   for position = 1, #policyOf do
                     if states[position] then F[8](states[position]) end -- writeState
@@ -889,7 +889,7 @@ if nextKey or list and list[nextCommand] then
                   local header, at, last, width = given[from + 1], from + 2, from + given[from], 0
                   local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
                   local choice, rules = chosen > 0 and string.sub(header, 1, chosen - 1) or '', string.sub(header, chosen + 1, -2)
-                  local policy = { header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks, extras = choice == '' and NO_EXTRAS or { choice = choice, blockedUntil = 0, absentUntil = 0, isShared = true }, shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '' }
+                  local policy = { header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks, metadata = choice == '' and NO_METADATA or { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }, shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '' }
                   local i = 0
                   while at < last do
                     if given[at] == 'soft' then
@@ -922,7 +922,7 @@ if nextKey or list and list[nextCommand] then
                   return policy
                 end
                 F[3] = function(name) -- kindOf
-                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[32]() or name == 'fw' and F[45]() or name == 'sw' and F[54]() or name == 'cw' and F[38]() or name == 'sl' and F[50]() or name == 'cc' and F[44]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency
+                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[35]() or name == 'fw' and F[48]() or name == 'sw' and F[57]() or name == 'cw' and F[41]() or name == 'sl' and F[53]() or name == 'cc' and F[47]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency
                   return knownKinds[name]
                 end
                 F[4] = function(position) -- stateOf
@@ -939,20 +939,20 @@ if nextKey or list and list[nextCommand] then
                   end
                   local isUsual = value and #value >= policy.length and find(value, policy.header, 1, true) == 1
                   local s = isUsual and F[6](policy.width, value, #policy.header + 1, policy.format) -- readNumbers
-                  local state = { policy = policy, key = key, limits = limits, s = s, value = value, before = s and F[7](policy, s) or 0, extras = s and policy.extras or NO_EXTRAS, ledger = nil } -- unusedFrom
+                  local state = { policy = policy, key = key, limits = limits, s = s, value = value, before = s and F[7](policy, s) or 0, metadata = s and policy.metadata or NO_METADATA, ledger = nil } -- unusedFrom
                   if s then
-                    local ends = #value > policy.length and F[20](state, policy.length + 1) or 0 -- loadLedger
+                    local ends = #value > policy.length and F[23](state, policy.length + 1) or 0 -- loadLedger
                     if ends > state.before then state.before = ends end
                     return state
                   end
-                  if value and F[78](state) then return state end -- readUnusual
+                  if value and F[81](state) then return state end -- readUnusual
                   if value then reply.hasSkipped = true end
-                  state.s, state.extras = {}, NO_EXTRAS
+                  state.s, state.metadata = {}, NO_METADATA
                   for i = 1, policy.width do
                     state.s[i] = 0
                   end
                   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[66](limits[i].entries) end -- drop
+                    if limits[i].entries then F[69](limits[i].entries) end -- drop
                   end
                   return state
                 end
@@ -977,10 +977,10 @@ if nextKey or list and list[nextCommand] then
                 F[8] = function(state) -- writeState
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.extras ~= policy.extras then head, ends = F[111](state) end -- buildHead
+                  if state.metadata ~= policy.metadata then head, ends = F[114](state) end -- buildHead
                   if ledger and now < ledger.ends then
                     local entries, refunds = ledger.entries, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[122](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[125](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #entries / 40) .. entries .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1008,13 +1008,13 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.extras.isShared and 0 or F[112](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.metadata.isShared and 0 or F[115](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
                     kind.advance(limit, s, at)
                     local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
-                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[61](limit, s, at, cost)) end -- waitForSlot
+                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[64](limit, s, at, cost)) end -- waitForSlot
                     if wait > 0 then
                       waits = waits or {}
                       waits[i] = wait
@@ -1036,13 +1036,13 @@ if nextKey or list and list[nextCommand] then
                   end
                   filled = n2 + width
                   if not hasDetails then return end
-                  local held = wait > 0 and state.ledger and F[37](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[71](wait), blockedUs or F[112](state) -- waitNumber, blockedFor
+                  local held = wait > 0 and state.ledger and F[40](state) or 0 -- heldOf
+                  reply[filled + 1], reply[filled + 2] = F[74](wait), blockedUs or F[115](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[116](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[71](waits and waits[i] or 0) -- waitNumber
+                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
+                    reply[filled + 1] = F[74](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = mark
                     filled = filled + 3
@@ -1050,46 +1050,48 @@ if nextKey or list and list[nextCommand] then
                   if held > 0 then reply[n2], reply[filled + 1], filled = reply[n2] + 8, held, filled + 1 end
                   return held > 0
                 end
-              elseif n <= 15 then
-                F[13] = function(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash, isReserved, waiter) -- take
-                  if number and values[number] and F[82](number, first, last, permit, asked, hash) then return end -- repeatAnswer
-                  permit = permit ~= '' and permit
-                  if permit and not isFresh and F[83](first, last, permit) then return end -- answerHeld
-                  local longest, delays = F[14](first, last, waiter) -- peekAll
-                  if waiter then F[77](waiter, longest == 0) end -- recordWaiter
-                  local parts, denialUs = number and { nil }, 10000000
-                  F[11](longest == 0 and 1 or 0) -- push
+              elseif n <= 18 then
+                F[13] = function(first, last, ...) -- take
+                  local options = F[14]({ ... }) -- readTakeOptions
+                  if F[15](first, last, options) then return end -- answerRetry
+                  local record, waiter = options.record, options.waiter
+                  local longest, delays = F[16](first, last, waiter) -- peekAll
+                  local isAllowed = longest == 0
+                  if waiter then F[80](waiter, isAllowed) end -- recordWaiter
+                  F[11](isAllowed and 1 or 0) -- push
+                  local recorded, denialUs = record and {}, 10000000
                   for i = first, last, 3 do
-                    local state, cost, from = states[list[i]], list[i + 1], filled + 1
-                    local delay = delays and delays[i]
-                    local wait, waits = delay and delay.wait or 0, delay and delay.waits
-                    if longest == 0 and wait == 0 then
-                      local refunds = receiptUs and F[18](state, receiptUs) -- keepRefunds
-                      local units = (waits or refunds) and {}
-                      local isHeld = permit and cost > 0 and state.policy.hasPermits
-                      F[15](state, cost, isHeld and permit, units) -- takeFrom
-                      F[12](state, isHeld and 5 or 1, 0, waits, units, refunds) -- append
-                      if isReserved and cost > 0 and state.policy.hasCounts then
-                        reply[from], filled = reply[from] + 8, filled + 1
-                        reply[filled] = F[19](state) -- latestStart
-                        F[22](state, reply[filled], now + ttlUs, ttlUs, cost) -- changeHold
-                      end
+                    local state, cost, delay, answerAt = states[list[i]], list[i + 1], delays and delays[i], filled + 1
+                    if isAllowed and not (delay and delay.wait > 0) then
+                      F[17](state, cost, delay, options) -- takePart
                     else
-                      local flags = waiter and wait > 0 and F[76](waiter, (i - first) / 3 + 1) and 16 or 0 -- isBehind
-                      if F[12](state, flags, wait, waits, nil, nil, delay and delay.blockedUs) then denialUs = 1000000 end -- append
+                      local hasHeldUnits = F[82](state, delay, waiter and F[79](waiter, (i - first) / 3 + 1)) -- denyPart, isBehind
+                      if hasHeldUnits then denialUs = 1000000 end
                     end
-                    if number then parts[#parts + 1] = F[16](state.key, state.policy.rules, cost, from) end -- partText
+                    if record then recorded[#recorded + 1] = F[19](state.key, state.policy.rules, cost, answerAt) end -- partText
                   end
-                  if not number then return longest, delays end
-                  if longest > 0 then ttlUs = math.min(ttlUs, 1000 * math.ceil(longest / 1000), denialUs) end
-                  F[17](number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(parts)) -- writeRecord
+                  if record then
+                    local ttlUs = isAllowed and record.ttlUs or math.min(record.ttlUs, 1000 * math.ceil(longest / 1000), denialUs)
+                    F[20](record.number, isAllowed and 'A' or 'D', ttlUs, record.request, record.hash, table.concat(recorded)) -- writeRecord
+                  end
+                  return longest, delays
                 end
-                F[14] = function(first, last, waiter) -- peekAll
+                F[14] = function(args) -- readTakeOptions
+                  if not args[1] then return args end
+                  return { permit = args[1] ~= '' and args[1], isNewPermit = args[2], receiptUs = args[3], record = args[4] and { number = args[4], ttlUs = args[5], request = args[6], hash = args[7] }, isReservation = args[8], waiter = args[9] }
+                end
+                F[15] = function(first, last, options) -- answerRetry
+                  local record, permit = options.record, options.permit
+                  local hasRecord = record and values[record.number]
+                  if hasRecord and F[85](record.number, first, last, permit or '', record.request, record.hash) then return true end -- repeatAnswer
+                  return permit and not options.isNewPermit and F[86](first, last, permit) -- answerHeld
+                end
+                F[16] = function(first, last, waiter) -- peekAll
                   local longest, delays, isJoined = 0, nil, false
                   for i = first, last, 3 do
                     local state = F[4](list[i]) -- stateOf
                     local wait, waits = F[10](state, list[i + 1], waiter and not list[i + 2]) -- peek
-                    if waiter and wait == 0 then wait = F[75](waiter, (i - first) / 3 + 1) end -- yieldFor
+                    if waiter and wait == 0 then wait = F[78](waiter, (i - first) / 3 + 1) end -- yieldFor
                     if wait > 0 or waits then
                       delays = delays or {}
                       delays[i] = { wait = wait, waits = waits }
@@ -1097,41 +1099,55 @@ if nextKey or list and list[nextCommand] then
                     end
                   end
                   if not delays then return 0 end
-                  if isJoined then F[79](first, last, delays) end -- joinUnits
+                  if isJoined then F[83](first, last, delays) end -- joinUnits
                   for i = first, last, 3 do
                     if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
                   end
                   return longest, delays
                 end
-                F[15] = function(state, cost, permit, taken) -- takeFrom
+                F[17] = function(state, cost, delay, options) -- takePart
+                  local flagsAt, waits = filled + 1, delay and delay.waits
+                  local refunds = options.receiptUs and F[21](state, options.receiptUs) -- keepRefunds
+                  local permit = cost > 0 and state.policy.hasPermits and options.permit
+                  local units = (waits or refunds) and {}
+                  F[18](state, cost, permit, units) -- takeFrom
+                  F[12](state, permit and 5 or 1, 0, waits, units, refunds) -- append
+                  if options.isReservation and cost > 0 and state.policy.hasCounts then
+                    local since, ttlUs = F[22](state), options.record.ttlUs -- latestStart
+                    reply[flagsAt] = reply[flagsAt] + 8
+                    F[11](since) -- push
+                    F[25](state, since, now + ttlUs, ttlUs, cost) -- changeHold
+                  end
+                end
+                F[18] = function(state, cost, permit, taken) -- takeFrom
                   local policy = state.policy
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit = limits[i]
-                    local units = limit.soft and F[67](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
+                    local units = limit.soft and F[70](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
                     local take = limit.soft and kinds[i].charge or kinds[i].take
                     if units > 0 then take(limit, s, ats[i], units, permit) end
                     if taken then taken[i] = units end
                   end
-                  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then F[114](state) end -- choose
+                  if state.metadata ~= policy.metadata and cost > 0 and (permit or policy.hasCounts) then F[117](state) end -- choose
                 end
               else
-                F[16] = function(key, rules, cost, first) -- partText
+                F[19] = function(key, rules, cost, first) -- partText
                   local count = filled - first + 1
                   return pack('<Hc0sdH' .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
                 end
-                F[17] = function(number, status, ttlUs, asked, hash, parts) -- writeRecord
+                F[20] = function(number, status, ttlUs, asked, hash, parts) -- writeRecord
                   local value = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
                   values[number] = value
                   call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
                 end
-                F[18] = function(state, us) -- keepRefunds
+                F[21] = function(state, us) -- keepRefunds
                   if not state.policy.hasBucket then return nil end
-                  local ledger = F[21](state) -- openLedger
+                  local ledger = F[24](state) -- openLedger
                   if now + us > ledger.ends then ledger.ends = now + us end
                   return ledger.refunds
                 end
-                F[19] = function(state) -- latestStart
+                F[22] = function(state) -- latestStart
                   local latest, kinds = 0, state.policy.kinds
                   for i = 1, #kinds do
                     local start = state.s[state.policy.ats[i]]
@@ -1140,8 +1156,8 @@ if nextKey or list and list[nextCommand] then
                   return latest
                 end
               end
-            elseif n <= 23 then
-              F[20] = function(state, position) -- loadLedger
+            elseif n <= 26 then
+              F[23] = function(state, position) -- loadLedger
                 local value, from = state.value, position + 24
                 if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
                 local ends, resetAt, count = unpackNumbers('<ddd', value, position)
@@ -1156,19 +1172,19 @@ if nextKey or list and list[nextCommand] then
                 state.ledger = { ends = ends, resetAt = resetAt, entries = entries, refunds = to <= #value and string.sub(value, to) }
                 return ends
               end
-              F[21] = function(state) -- openLedger
+              F[24] = function(state) -- openLedger
                 local ledger = state.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[121](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[124](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
-              F[22] = function(state, since, ends, ttlUs, units) -- changeHold
-                local ledger = state.ledger or F[21](state) -- openLedger
-                local entries, isAdded = F[23](ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units) -- withHold
+              F[25] = function(state, since, ends, ttlUs, units) -- changeHold
+                local ledger = state.ledger or F[24](state) -- openLedger
+                local entries, isAdded = F[26](ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units) -- withHold
                 ledger.entries = entries
                 if isAdded and ends > ledger.ends then ledger.ends = ends end
               end
-              F[23] = function(value, first, last, since, ends, ttlUs, units) -- withHold
+              F[26] = function(value, first, last, since, ends, ttlUs, units) -- withHold
                 local kept, others, total, holdEnd = '', 0, units, ends + -ends % ttlUs
                 for position = first, last, 40 do
                   local at, _2, held, entryEnd, name = unpackNumbers('<ddddc8', value, position)
@@ -1183,25 +1199,25 @@ if nextKey or list and list[nextCommand] then
                 if total <= 0 or others >= 128 then return kept, false end
                 return kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
               end
-            elseif n <= 31 then
-              F[24] = function(first, last, permit) -- settle
+            elseif n <= 34 then
+              F[27] = function(first, last, permit) -- settle
                 local done = 0
                 for i = first, last, 3 do
-                  local status = list[i + 2] and F[25](list[i + 2], first, last, F[26]) -- eachReserved, settlePart
+                  local status = list[i + 2] and F[28](list[i + 2], first, last, F[29]) -- eachReserved, settlePart
                   if status then done = 1 end
-                  if status == 'A' then F[29](list[i + 2], 'S') end -- changeRecord
+                  if status == 'A' then F[32](list[i + 2], 'S') end -- changeRecord
                 end
                 for i = first, last, 3 do
-                  if F[27](list[i], permit) then done = 1 end -- release
+                  if F[30](list[i], permit) then done = 1 end -- release
                 end
-                F[35](done, first, last) -- answerStanding
+                F[38](done, first, last) -- answerStanding
               end
-              F[25] = function(number, first, last, work, isExtended) -- eachReserved
-                local status, ends, ttlUs, at, position, to = F[31](number) -- readRecord
+              F[28] = function(number, first, last, work, isExtended) -- eachReserved
+                local status, ends, ttlUs, at, position, to = F[34](number) -- readRecord
                 if not status or status == 'U' then return nil end
                 local i, indexes, isAny = first, nil, false
                 while position < to do
-                  local after, key, rules, cost, flags, from = F[28](number, position) -- readPart
+                  local after, key, rules, cost, flags, from = F[31](number, position) -- readPart
                   if not indexes and (i > last or KEYS[list[i]] ~= key) then
                     indexes = {}
                     for n2 = first, last, 3 do
@@ -1214,8 +1230,8 @@ if nextKey or list and list[nextCommand] then
                       local state = flags >= 8 and F[4](list[own]) -- stateOf
                       if state and at > (state.ledger and state.ledger.resetAt or 0) then
                         local since = unpackNumbers('<d', values[number], after - 8)
-                        F[22](state, since, ends, ttlUs, -cost) -- changeHold
-                        if isExtended then F[22](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                        F[25](state, since, ends, ttlUs, -cost) -- changeHold
+                        if isExtended then F[25](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
                       end
                       work(own, number, at, ttlUs, rules, cost, flags, from)
                     end
@@ -1225,41 +1241,41 @@ if nextKey or list and list[nextCommand] then
                 end
                 return isAny and status, ttlUs
               end
-              F[26] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
+              F[29] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
                 local actual = list[i + 1]
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
-                if actual > cost then return F[68](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[98](rules) -- parseLayout
+                if actual > cost then return F[71](state, actual - cost) end -- charge
+                local layout = rules == state.policy.rules and state.policy or F[101](rules) -- parseLayout
                 if not layout then return end
-                local marks, lacking = F[30](layout, cost, number, flags, from) -- readReceipt
-                if layout ~= state.policy then marks, lacking = F[100](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                F[69](state, cost - actual, at, marks, lacking) -- giveBack
+                local marks, lacking = F[33](layout, cost, number, flags, from) -- readReceipt
+                if layout ~= state.policy then marks, lacking = F[103](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                F[72](state, cost - actual, at, marks, lacking) -- giveBack
               end
-              F[27] = function(position, permit) -- release
-                local state = F[36](position) -- peekState
-                if not state.policy.hasPermits and state.extras.isShared then return false end
-                if state.policy.hasPermits and F[124](state) then -- isCurrent
-                  if not F[70](state, 'release', permit) then return false end -- onPermit
+              F[30] = function(position, permit) -- release
+                local state = F[39](position) -- peekState
+                if not state.policy.hasPermits and state.metadata.isShared then return false end
+                if state.policy.hasPermits and F[127](state) then -- isCurrent
+                  if not F[73](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
                   end
                   states[position] = state
                   return true
                 end
-                return F[123](state, 'find', permit) and F[123](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[126](state, 'find', permit) and F[126](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
-              F[28] = function(number, position) -- readPart
+              F[31] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
                 return after + 8 * count - 8, key, rules, cost, flags, after - 8
               end
-              F[29] = function(number, status, ends) -- changeRecord
+              F[32] = function(number, status, ends) -- changeRecord
                 local key = KEYS[number]
                 values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
                 if not ends then return call('SETRANGE', key, '0', status) end
                 call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
               end
-              F[30] = function(policy, cost, number, flags, from) -- readReceipt
+              F[33] = function(policy, cost, number, flags, from) -- readReceipt
                 local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
                 for i = 1, #policy.limits do
                   if lacking then
@@ -1271,7 +1287,7 @@ if nextKey or list and list[nextCommand] then
                 end
                 return marks, lacking
               end
-              F[31] = function(number) -- readRecord
+              F[34] = function(number) -- readRecord
                 local value = values[number]
                 if not value then return nil end
                 local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
@@ -1284,7 +1300,7 @@ if nextKey or list and list[nextCommand] then
                 return status, ends, ttlUs, at, from, from + length, asked, hash
               end
             else
-              F[32] = function() -- tokenBucket
+              F[35] = function() -- tokenBucket
                 return { width = 2, arity = 3, create = function(capacity, period, units)
                   local part, whole = 0, period
                   if units then
@@ -1316,13 +1332,13 @@ if nextKey or list and list[nextCommand] then
                   if s[at + 1] % limit.units > sparePart then more = 1 end
                   local wait = untilFullUs - spareUs + more
                   return wait > 0 and wait or 0
-                end, take = F[33], charge = function(limit, s, at, units) -- takeBucket
-                  local used = F[34](limit, s, at) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[57](limit)) - used) -- unitsMax
-                  if charged > 0 then F[58](limit, s, at, charged, used + charged) end -- overdraw
+                end, take = F[36], charge = function(limit, s, at, units) -- takeBucket
+                  local used = F[37](limit, s, at) -- consumedOfBucket
+                  local charged = math.min(units, math.min(2 * limit.capacity, F[60](limit)) - used) -- unitsMax
+                  if charged > 0 then F[61](limit, s, at, charged, used + charged) end -- overdraw
                 end, give = function(limit, s, at, units, mark, isUndone)
                   if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
-                  local given2 = units <= limit.capacity and units or math.min(units, F[57](limit)) -- unitsMax
+                  local given2 = units <= limit.capacity and units or math.min(units, F[60](limit)) -- unitsMax
                   local per, before, b = limit.units, s[at], s[at + 1]
                   local product = given2 * limit.part
                   local part = product % per
@@ -1336,18 +1352,18 @@ if nextKey or list and list[nextCommand] then
                   end
                   s[at], s[at + 1] = tat, b + borrowed * per - part
                   return before - tat + (part > 0 and 1 or 0)
-                end, consumed = F[34], unusedFrom = function(limit, s, at) -- consumedOfBucket
+                end, consumed = F[37], unusedFrom = function(limit, s, at) -- consumedOfBucket
                   return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at]
                 end }
               end
-              F[33] = function(limit, s, at, units) -- takeBucket
+              F[36] = function(limit, s, at, units) -- takeBucket
                 if s[at] < now then s[at], s[at + 1] = now, 0 end
                 local product = units * limit.part + s[at + 1] % limit.units
                 local part = product % limit.units
                 s[at] = s[at] + units * limit.whole + (product - part) / limit.units
                 s[at + 1] = limit.capacity * limit.units + part
               end
-              F[34] = function(limit, s, at) -- consumedOfBucket
+              F[37] = function(limit, s, at) -- consumedOfBucket
                 local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
                 if untilFullUs < 0 then return 0 end
                 if limit.part == 0 then return math.ceil(untilFullUs / limit.whole) end
@@ -1361,22 +1377,22 @@ if nextKey or list and list[nextCommand] then
                 return used
               end
             end
-          elseif n <= 38 then
-            if n <= 36 then
-              F[35] = function(status, first, last, hasCosts) -- answerStanding
+          elseif n <= 41 then
+            if n <= 39 then
+              F[38] = function(status, first, last, hasCosts) -- answerStanding
                 if status then F[11](status) end -- push
                 for i = first, last, 3 do
-                  local state = states[list[i]] or F[36](list[i]) -- peekState
+                  local state = states[list[i]] or F[39](list[i]) -- peekState
                   F[12](state, 0, F[10](state, hasCosts and list[i + 1] or 0)) -- append, peek
                 end
               end
-              F[36] = function(position) -- peekState
+              F[39] = function(position) -- peekState
                 local state = states[position] or peeked[position] or F[5](position, true) -- readState
                 if not state.policy.hasEntries then peeked[position] = state end
                 return state
               end
-            elseif n <= 37 then
-              F[37] = function(state, each) -- heldOf
+            elseif n <= 40 then
+              F[40] = function(state, each) -- heldOf
                 local entries, total = state.ledger and state.ledger.entries or '', 0
                 for position = 1, #entries, 40 do
                   local at, _2, held, ends, name = unpackNumbers('<ddddc8', entries, position)
@@ -1388,7 +1404,7 @@ if nextKey or list and list[nextCommand] then
                 return total
               end
             else
-              F[38] = function() -- calendarWindow
+              F[41] = function() -- calendarWindow
                 return { width = 6, arity = 5, period = 1, create = function(capacity, start, finish, following, keepsPrevious)
                   if following and now >= finish then start, finish = finish, following end
                   return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
@@ -1420,14 +1436,14 @@ if nextKey or list and list[nextCommand] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
                   return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
-                end, take = F[64], charge = F[62], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
+                end, take = F[67], charge = F[65], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
                   local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
                   local before = s[at] - takenAt
                   if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
                     units = math.min(units, s[at + 4])
                     s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
                   else
-                    F[63](limit, s, at, units, takenAt) -- giveCount
+                    F[66](limit, s, at, units, takenAt) -- giveCount
                     s[at + 4] = math.min(s[at + 4], s[at + 1])
                     if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
                   end
@@ -1435,26 +1451,26 @@ if nextKey or list and list[nextCommand] then
                 end, clear = function(s, at)
                   if now < s[at + 5] then s[at + 1], s[at + 4], s[at + 5] = s[at + 1] - s[at + 4], 0, 0 end
                   if now < s[at + 2] then s[at + 1] = s[at + 4] end
-                end, consumed = F[65], unusedFrom = function(limit, s, at) -- countOf
+                end, consumed = F[68], unusedFrom = function(limit, s, at) -- countOf
                   local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
                   if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
                   return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
                 end }
               end
             end
-          elseif n <= 40 then
-            if n <= 39 then
-              F[39] = function(instant) -- score
+          elseif n <= 43 then
+            if n <= 42 then
+              F[42] = function(instant) -- score
                 if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
                 return scoreText
               end
             else
-              F[40] = function(member) -- unitsOf
+              F[43] = function(member) -- unitsOf
                 return tonumber(string.match(member, '^(%d+):'))
               end
             end
-          elseif n <= 41 then
-            F[41] = function(limit, s, at) -- settleEnds
+          elseif n <= 44 then
+            F[44] = function(limit, s, at) -- settleEnds
               local key, skip = limit.entries, limit.skip or 0
               local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
               if not first then
@@ -1466,33 +1482,33 @@ if nextKey or list and list[nextCommand] then
               s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
             end
           else
-            F[42] = function(limit, s, at, id) -- findPermit
+            F[45] = function(limit, s, at, id) -- findPermit
               if s[at] == 0 then return nil end
               local single = call('ZSCORE', limit.entries, '1:' .. id)
               local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
               if ends <= now then return nil end
               if single then return 1, ends end
-              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[39](ends), F[39](ends))) do -- score, score
+              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[42](ends), F[42](ends))) do -- score, score
                 local units, own = string.match(member, '^(%d+):(.*)$')
                 if own == id and units ~= '0' then return tonumber(units), ends end
               end
             end
           end
-        elseif n <= 48 then
-          if n <= 45 then
-            if n <= 43 then
-              F[43] = function(limit, s, at, units, id) -- putPermit
+        elseif n <= 51 then
+          if n <= 48 then
+            if n <= 46 then
+              F[46] = function(limit, s, at, units, id) -- putPermit
                 local ends = now + limit.window
                 if units == 1 then
-                  call('ZADD', limit.entries, F[39](ends), '1:' .. id) -- score
+                  call('ZADD', limit.entries, F[42](ends), '1:' .. id) -- score
                 else
-                  call('ZADD', limit.entries, F[39](ends), string.format('%d:', units) .. id, F[39](ends), '0:' .. id) -- score, score
+                  call('ZADD', limit.entries, F[42](ends), string.format('%d:', units) .. id, F[42](ends), '0:' .. id) -- score, score
                 end
                 if limit.window > s[at + 3] then s[at + 3] = limit.window end
                 return ends
               end
-            elseif n <= 44 then
-              F[44] = function() -- concurrency
+            elseif n <= 47 then
+              F[47] = function() -- concurrency
                 return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
                   return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
                 end, decode = function(rule)
@@ -1502,23 +1518,23 @@ if nextKey or list and list[nextCommand] then
                   local key = limit.entries
                   local latest = now + s[at + 3]
                   if s[at + 2] > latest then
-                    local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[39](latest), '+inf') -- score
+                    local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[42](latest), '+inf') -- score
                     for i = 1, #late do
-                      call('ZADD', key, F[39](latest), late[i]) -- score
+                      call('ZADD', key, F[42](latest), late[i]) -- score
                     end
-                    F[41](limit, s, at) -- settleEnds
+                    F[44](limit, s, at) -- settleEnds
                   end
                   if now < s[at + 1] then return end
-                  local ended = call('ZRANGEBYSCORE', key, '-inf', F[39](now)) -- score
+                  local ended = call('ZRANGEBYSCORE', key, '-inf', F[42](now)) -- score
                   for i = 1, #ended do
-                    s[at] = s[at] - F[40](ended[i]) -- unitsOf
+                    s[at] = s[at] - F[43](ended[i]) -- unitsOf
                   end
                   if limit.skip then
                     limit.skip = #ended
                   else
-                    call('ZREMRANGEBYSCORE', key, '-inf', F[39](now)) -- score
+                    call('ZREMRANGEBYSCORE', key, '-inf', F[42](now)) -- score
                   end
-                  F[41](limit, s, at) -- settleEnds
+                  F[44](limit, s, at) -- settleEnds
                 end, wait = function(limit, s, at, cost)
                   if cost > limit.capacity then return 2 ^ 1024 end
                   local missing = s[at] + cost - limit.capacity
@@ -1528,7 +1544,7 @@ if nextKey or list and list[nextCommand] then
                   repeat
                     held = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
                     for i = 1, #held, 2 do
-                      missing = missing - F[40](held[i]) -- unitsOf
+                      missing = missing - F[43](held[i]) -- unitsOf
                       if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
                     end
                     from = from + 32
@@ -1536,7 +1552,7 @@ if nextKey or list and list[nextCommand] then
                   return 2 ^ 1024
                 end, take = function(limit, s, at, units, permit)
                   if not permit then return end
-                  local ends = F[43](limit, s, at, units, permit) -- putPermit
+                  local ends = F[46](limit, s, at, units, permit) -- putPermit
                   limit.renewed = true
                   if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
                   if ends > s[at + 2] then s[at + 2] = ends end
@@ -1547,23 +1563,23 @@ if nextKey or list and list[nextCommand] then
                   return s[at]
                 end, unusedFrom = function(_2, s, at)
                   return s[at] > 0 and s[at + 2] or 0
-                end, find = F[42], release = function(limit, s, at, id) -- findPermit
-                  local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[42](limit, s, at, id) -- findPermit
+                end, find = F[45], release = function(limit, s, at, id) -- findPermit
+                  local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[45](limit, s, at, id) -- findPermit
                   if not units then return nil end
                   if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
                   s[at] = s[at] - units
-                  F[41](limit, s, at) -- settleEnds
+                  F[44](limit, s, at) -- settleEnds
                   return units, now
                 end, extend = function(limit, s, at, id)
-                  local units = F[42](limit, s, at, id) -- findPermit
+                  local units = F[45](limit, s, at, id) -- findPermit
                   if not units then return nil end
-                  local ends = F[43](limit, s, at, units, id) -- putPermit
-                  F[41](limit, s, at) -- settleEnds
+                  local ends = F[46](limit, s, at, units, id) -- putPermit
+                  F[44](limit, s, at) -- settleEnds
                   return units, ends
                 end }
               end
             else
-              F[45] = function() -- fixedWindow
+              F[48] = function() -- fixedWindow
                 return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
                   if not grid then grid = window end
                   return { kind = 'fw', capacity = capacity, window = window, grid = grid }
@@ -1577,13 +1593,13 @@ if nextKey or list and list[nextCommand] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
                   return s[at] + limit.window - now
-                end, take = F[64], charge = F[62], give = F[63], consumed = F[65], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
+                end, take = F[67], charge = F[65], give = F[66], consumed = F[68], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
                   return s[at + 1] > 0 and s[at] + limit.window or 0
                 end }
               end
             end
-          elseif n <= 46 then
-            F[46] = function(limit, work) -- eachOldest
+          elseif n <= 49 then
+            F[49] = function(limit, work) -- eachOldest
               local key, from = limit.entries, limit.skip or 0
               while true do
                 local list2 = call('LRANGE', key, from, from + 32 - 1)
@@ -1595,8 +1611,8 @@ if nextKey or list and list[nextCommand] then
                 from = from + 32
               end
             end
-          elseif n <= 47 then
-            F[47] = function(key, instant) -- indexAt
+          elseif n <= 50 then
+            F[50] = function(key, instant) -- indexAt
               local low, high = -call('LLEN', key), -1
               while low < high do
                 local middle = math.ceil((low + high) / 2)
@@ -1609,18 +1625,18 @@ if nextKey or list and list[nextCommand] then
               return high
             end
           else
-            F[48] = function(limit, s, at) -- clearLog
+            F[51] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
                 limit.skip = 2 ^ 31
               else
-                F[66](limit.entries) -- drop
+                F[69](limit.entries) -- drop
               end
             end
           end
-        elseif n <= 51 then
-          if n <= 49 then
-            F[49] = function(limit, s, at, units, from, isJoined) -- pushEntry
+        elseif n <= 54 then
+          if n <= 52 then
+            F[52] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
               if s[at] == 0 then s[at + 2] = instant end
@@ -1634,8 +1650,8 @@ if nextKey or list and list[nextCommand] then
                 limit.renewed = true
               end
             end
-          elseif n <= 50 then
-            F[50] = function() -- slidingLog
+          elseif n <= 53 then
+            F[53] = function() -- slidingLog
               return { width = 3, arity = 3, create = function(capacity, window, suffix)
                 return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
               end, mark = 1, decode = function(rule, numbersIn)
@@ -1644,20 +1660,20 @@ if nextKey or list and list[nextCommand] then
                 if s[at] == 0 then return end
                 local used, window = s[at], limit.window
                 if s[at + 1] - now > window then
-                  F[48](limit, s, at) -- clearLog
-                  return F[49](limit, s, at, used, now) -- pushEntry
+                  F[51](limit, s, at) -- clearLog
+                  return F[52](limit, s, at, used, now) -- pushEntry
                 end
                 if now - s[at + 2] < window then return end
-                if now - s[at + 1] >= window then return F[48](limit, s, at) end -- clearLog
+                if now - s[at + 1] >= window then return F[51](limit, s, at) end -- clearLog
                 local dropped, oldest = 0, 0
-                F[46](limit, function(instant, units) -- eachOldest
+                F[49](limit, function(instant, units) -- eachOldest
                   if now - instant < window then
                     oldest = instant
                     return true
                   end
                   dropped, used = dropped + 1, used - units
                 end)
-                if oldest == 0 then return F[48](limit, s, at) end -- clearLog
+                if oldest == 0 then return F[51](limit, s, at) end -- clearLog
                 if limit.skip then
                   limit.skip = limit.skip + dropped
                 else
@@ -1670,7 +1686,7 @@ if nextKey or list and list[nextCommand] then
                 if cost == 0 or missing <= 0 then return 0 end
                 local free = s[at + 2]
                 if missing > 1 then
-                  F[46](limit, function(instant, units) -- eachOldest
+                  F[49](limit, function(instant, units) -- eachOldest
                     free, missing = instant, missing - units
                     return missing <= 0
                   end)
@@ -1678,15 +1694,15 @@ if nextKey or list and list[nextCommand] then
                 end
                 return free + limit.window - now
               end, take = function(limit, s, at, units)
-                F[49](limit, s, at, units, now) -- pushEntry
+                F[52](limit, s, at, units, now) -- pushEntry
               end, charge = function(limit, s, at, units)
                 local charged = math.min(units, 4000000000000000 - s[at])
                 if charged <= 0 then return end
                 local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
                 local step = isFull and limit.soft and limit.window / 100 or 1
-                F[49](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
+                F[52](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
               end, give = function(limit, s, at, units, takenAt)
-                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[47](limit.entries, takenAt) or -1 -- indexAt
+                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[50](limit.entries, takenAt) or -1 -- indexAt
                 while left > 0 and s[at] > 0 do
                   local text = call('LINDEX', key, index)
                   if not text then break end
@@ -1719,7 +1735,7 @@ if nextKey or list and list[nextCommand] then
               end }
             end
           else
-            F[51] = function(limit, s) -- entriesOf
+            F[54] = function(limit, s) -- entriesOf
               local entries = {}
               for i, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
                 entries[i] = { unpackNumbers('<dd', entry) }
@@ -1727,18 +1743,18 @@ if nextKey or list and list[nextCommand] then
               return entries[1] and entries or { { s[2], s[1] } }
             end
           end
-        elseif n <= 53 then
-          if n <= 52 then
-            F[52] = function(limit, s, at, time2, units) -- fillLog
-              if units > 0 and now - time2 < limit.window then F[49](limit, s, at, units, time2) end -- pushEntry
+        elseif n <= 56 then
+          if n <= 55 then
+            F[55] = function(limit, s, at, time2, units) -- fillLog
+              if units > 0 and now - time2 < limit.window then F[52](limit, s, at, units, time2) end -- pushEntry
             end
           else
-            F[53] = function(limit, s, at) -- consumedOfWindow
+            F[56] = function(limit, s, at) -- consumedOfWindow
               return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
             end
           end
-        elseif n <= 54 then
-          F[54] = function() -- slidingWindow
+        elseif n <= 57 then
+          F[57] = function() -- slidingWindow
             return { width = 3, arity = 2, create = function(capacity, window)
               return { kind = 'sw', capacity = capacity, window = window }
             end, decode = function(rule, numbersIn)
@@ -1772,8 +1788,8 @@ if nextKey or list and list[nextCommand] then
                 left = left + 1
               end
               return finish - left - now
-            end, take = F[64], charge = function(limit, s, at, units) -- takeCount
-              local maxUnits = 4000000000000000 - F[53](limit, s, at) -- consumedOfWindow
+            end, take = F[67], charge = function(limit, s, at, units) -- takeCount
+              local maxUnits = 4000000000000000 - F[56](limit, s, at) -- consumedOfWindow
               s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
             end, give = function(limit, s, at, units, takenAt)
               local left = units
@@ -1787,21 +1803,21 @@ if nextKey or list and list[nextCommand] then
                 end
               elseif takenAt < s[at] - limit.window then left = 0 end
               s[at + 2] = math.max(s[at + 2] - left, 0)
-            end, consumed = F[53], unusedFrom = function(limit, s, at) -- consumedOfWindow
+            end, consumed = F[56], unusedFrom = function(limit, s, at) -- consumedOfWindow
               if s[at + 1] > 0 then return s[at] + 2 * limit.window end
               return s[at + 2] > 0 and s[at] + limit.window or 0
             end }
           end
         else
-          F[55] = function(s) -- newestWindow
+          F[58] = function(s) -- newestWindow
             return s[1], s[2]
           end
         end
-      elseif n <= 68 then
-        if n <= 61 then
-          if n <= 58 then
-            if n <= 56 then
-              F[56] = function(limit, s, at, entries) -- fillWindow
+      elseif n <= 71 then
+        if n <= 64 then
+          if n <= 61 then
+            if n <= 59 then
+              F[59] = function(limit, s, at, entries) -- fillWindow
                 local start, current, previous = now - now % limit.window, 0, 0
                 for _2, entry in ipairs(entries) do
                   local time2, units = unpack(entry)
@@ -1811,77 +1827,77 @@ if nextKey or list and list[nextCommand] then
                 end
                 s[at], s[at + 1], s[at + 2] = start, current, previous
               end
-            elseif n <= 57 then
-              F[57] = function(limit) -- unitsMax
+            elseif n <= 60 then
+              F[60] = function(limit) -- unitsMax
                 return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
               end
             else
-              F[58] = function(limit, s, at, units, used) -- overdraw
-                F[33](limit, s, at, units) -- takeBucket
+              F[61] = function(limit, s, at, units, used) -- overdraw
+                F[36](limit, s, at, units) -- takeBucket
                 s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
               end
             end
-          elseif n <= 59 then
-            F[59] = function(limit, s) -- levelOf
+          elseif n <= 62 then
+            F[62] = function(limit, s) -- levelOf
               local tat, ceilingAndRest, units = s[1], s[2], limit.units
               return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
             end
-          elseif n <= 60 then
-            F[60] = function(limit, s, at, level) -- setLevel
+          elseif n <= 63 then
+            F[63] = function(limit, s, at, level) -- setLevel
               local units = math.min(math.ceil(level), limit.capacity)
-              F[33](limit, s, at, units) -- takeBucket
+              F[36](limit, s, at, units) -- takeBucket
               s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
             end
           else
-            F[61] = function(limit, s, at, cost) -- waitForSlot
+            F[64] = function(limit, s, at, cost) -- waitForSlot
               local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
               return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
             end
           end
-        elseif n <= 64 then
-          if n <= 62 then
-            F[62] = function(_2, s, at, units) -- chargeCount
+        elseif n <= 67 then
+          if n <= 65 then
+            F[65] = function(_2, s, at, units) -- chargeCount
               s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
             end
-          elseif n <= 63 then
-            F[63] = function(_2, s, at, units, takenAt) -- giveCount
+          elseif n <= 66 then
+            F[66] = function(_2, s, at, units, takenAt) -- giveCount
               if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
             end
           else
-            F[64] = function(_2, s, at, units) -- takeCount
+            F[67] = function(_2, s, at, units) -- takeCount
               s[at + 1] = s[at + 1] + units
             end
           end
-        elseif n <= 66 then
-          if n <= 65 then
-            F[65] = function(_2, s, at) -- countOf
+        elseif n <= 69 then
+          if n <= 68 then
+            F[68] = function(_2, s, at) -- countOf
               return s[at + 1]
             end
           else
-            F[66] = function(key) -- drop
+            F[69] = function(key) -- drop
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
           end
-        elseif n <= 67 then
-          F[67] = function(limit, kind, s, at, units) -- ownUnits
+        elseif n <= 70 then
+          F[70] = function(limit, kind, s, at, units) -- ownUnits
             if not (limit.soft and limit.isBucket) then return units end
             return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
           end
         else
-          F[68] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[114](state) end -- choose
+          F[71] = function(state, units, storesChoice) -- charge
+            if storesChoice and state.policy.hasCounts then F[117](state) end -- choose
             local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
             for i, limit in ipairs(state.limits) do
               kinds[i].advance(limit, s, ats[i])
-              kinds[i].charge(limit, s, ats[i], F[67](limit, kinds[i], s, ats[i], units)) -- ownUnits
+              kinds[i].charge(limit, s, ats[i], F[70](limit, kinds[i], s, ats[i], units)) -- ownUnits
             end
           end
         end
-      elseif n <= 74 then
-        if n <= 71 then
-          if n <= 69 then
-            F[69] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-              local ledger = state.ledger and F[21](state) -- openLedger
+      elseif n <= 77 then
+        if n <= 74 then
+          if n <= 72 then
+            F[72] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+              local ledger = state.ledger and F[24](state) -- openLedger
               if ledger and takenAt <= ledger.resetAt then return false end
               local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
@@ -1890,19 +1906,19 @@ if nextKey or list and list[nextCommand] then
                 kind.advance(limit, s, at)
                 if own > 0 and ledger and limit.isBucket then
                   local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                  local last = refunds and F[115](refunds, full) or full -- positionOf
-                  local size = kind.give(limit, s, at, own, mark and (refunds and F[117](refunds, mark) or mark) or takenAt) -- instantOf
+                  local last = refunds and F[118](refunds, full) or full -- positionOf
+                  local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
                   local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
                   if size > 0 and not isLast then
-                    ledger.refunds = ledger.refunds or F[121](state, '') -- readRefunds
-                    F[119](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
+                    ledger.refunds = ledger.refunds or F[124](state, '') -- readRefunds
+                    F[122](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
                   end
                 elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
               end
               return true
             end
-          elseif n <= 70 then
-            F[70] = function(state, action, permit) -- onPermit
+          elseif n <= 73 then
+            F[73] = function(state, action, permit) -- onPermit
               local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
                 kinds[i].advance(limits[i], state.s, ats[i])
@@ -1914,58 +1930,58 @@ if nextKey or list and list[nextCommand] then
               return units, ends
             end
           else
-            F[71] = function(wait) -- waitNumber
+            F[74] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
           end
-        elseif n <= 72 then
-          F[72] = function(levels, position) -- addLevels
+        elseif n <= 75 then
+          F[75] = function(levels, position) -- addLevels
             if not policyOf[position].isWatched then return levels end
-            local state = F[36](position) -- peekState
+            local state = F[39](position) -- peekState
             F[10](state, 0) -- peek
             levels = levels or {}
             for i, limit in ipairs(state.limits) do
               local at, kind = state.policy.ats[i], state.policy.kinds[i]
               local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-              F[37](state, function(instant, held) -- heldOf
+              F[40](state, function(instant, held) -- heldOf
                 if instant >= since then used = used - held end
               end)
               levels[#levels + 1] = math.max(used, 0)
             end
             return levels
           end
-        elseif n <= 73 then
-          F[73] = function(levels) -- pushLevels
+        elseif n <= 76 then
+          F[76] = function(levels) -- pushLevels
             F[11]('!') -- push
             for _2, level in ipairs(levels) do
               F[11](level) -- push
             end
           end
         else
-          F[74] = function(number) -- readOldest
+          F[77] = function(number) -- readOldest
             local value = number and values[number]
             if not value or #value < 24 then return nil end
             local since, headStart, ends = unpackNumbers('<ddd', value)
             if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
           end
         end
-      elseif n <= 77 then
-        if n <= 75 then
-          F[75] = function(waiter, part) -- yieldFor
-            local id, since, headStart, ends = F[74](waiter[2 * part + 2]) -- readOldest
+      elseif n <= 80 then
+        if n <= 78 then
+          F[78] = function(waiter, part) -- yieldFor
+            local id, since, headStart, ends = F[77](waiter[2 * part + 2]) -- readOldest
             if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
             return math.min(math.max(ends - 250000 - now, 5000), 100000)
           end
-        elseif n <= 76 then
-          F[76] = function(waiter, part) -- isBehind
-            local id, since = F[74](waiter[2 * part + 2]) -- readOldest
+        elseif n <= 79 then
+          F[79] = function(waiter, part) -- isBehind
+            local id, since = F[77](waiter[2 * part + 2]) -- readOldest
             return id and id ~= waiter[1] and since <= now - waiter[2]
           end
         else
-          F[77] = function(waiter, isAllowed) -- recordWaiter
+          F[80] = function(waiter, isAllowed) -- recordWaiter
             for at = 4, #waiter, 2 do
               local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-              local id, since = F[74](number) -- readOldest
+              local id, since = F[77](number) -- readOldest
               if isAllowed and id == waiter[1] then
                 values[number] = false
                 call('DEL', KEYS[number])
@@ -1976,81 +1992,72 @@ if nextKey or list and list[nextCommand] then
             end
           end
         end
-      elseif n <= 79 then
-        if n <= 78 then
-          F[78] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[108](state) -- readExtras
+      elseif n <= 82 then
+        if n <= 81 then
+          F[81] = function(state) -- readUnusual
+            local policy, value, position = state.policy, state.value, F[111](state) -- readMetadata
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[97](state, position) -- carryOver
+              state.s, after = F[100](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
-            if state.s and after <= #value then F[20](state, after) end -- loadLedger
+            if state.s and after <= #value then F[23](state, after) end -- loadLedger
             return state.s
           end
         else
-          F[79] = function(first, last, delays) -- joinUnits
-            local waits, blocks, isCertain = {}, {}, {}
-            local nameAt = function(i)
-              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
-            end
-            for i = first, last, 3 do
-              local name = nameAt(i)
-              delays[i] = delays[i] or { wait = 0 }
-              waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[112](F[4](list[i]))) -- blockedFor, stateOf
-            end
-            for i = first, last, 3 do
-              local state, name = F[4](list[i]), nameAt(i) -- stateOf
-              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[86](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
-            end
-            for i = first, last, 3 do
-              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-              if wait > 0 and (isShadow or blockUs > 0) then
-                if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[113](state, blockUs) -- block
-                  blockedUs = blockUs
-                end
-                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
-              end
-            end
+          F[82] = function(state, delay, isBehindWaiter) -- denyPart
+            if not delay then return F[12](state, 0, 0) end -- append
+            local flags = isBehindWaiter and delay.wait > 0 and 16 or 0
+            return F[12](state, flags, delay.wait, delay.waits, nil, nil, delay.blockedUs) -- append
           end
         end
-      elseif n <= 80 then
-        F[80] = function(first, last) -- takeOrCharge
-          local start = filled
-          local longest, delays = F[13](first, last) -- take
-          for i = first, delays and last or 0, 3 do
-            local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-            if isLeft and list[i + 1] > 0 then F[68](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+      elseif n <= 83 then
+        F[83] = function(first, last, delays) -- joinUnits
+          local waits, blocks, isCertain = {}, {}, {}
+          local nameAt = function(i)
+            return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
           end
-          if longest == 0 then return end
-          for n2 = start + 1, filled do
-            reply[n2] = nil
+          for i = first, last, 3 do
+            local name = nameAt(i)
+            delays[i] = delays[i] or { wait = 0 }
+            waits[name] = math.max(waits[name] or 0, delays[i].wait)
+            blocks[name] = math.max(blocks[name] or 0, F[115](F[4](list[i]))) -- blockedFor, stateOf
           end
-          filled = start
-          F[35](0, first, last, true) -- answerStanding
+          for i = first, last, 3 do
+            local state, name = F[4](list[i]), nameAt(i) -- stateOf
+            local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
+            if mayBlock and F[89](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+          end
+          for i = first, last, 3 do
+            local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
+            local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+            if wait > 0 and (isShadow or blockUs > 0) then
+              if blockUs > 0 and isCertain[nameAt(i)] then
+                F[116](state, blockUs) -- block
+                blockedUs = blockUs
+              end
+              delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
+            end
+          end
         end
       else
-        F[81] = function(status, instant, units, ends) -- pushLongStatus
+        F[84] = function(status, instant, units, ends) -- pushLongStatus
           F[11](status) -- push
           F[11](instant) -- push
           F[11](units or 0) -- push
           F[11](units and ends - now or 0) -- push
         end
       end
-    elseif n <= 107 then
-      if n <= 94 then
-        if n <= 87 then
-          if n <= 84 then
-            if n <= 82 then
-              F[82] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[31](number) -- readRecord
+    elseif n <= 110 then
+      if n <= 97 then
+        if n <= 90 then
+          if n <= 87 then
+            if n <= 85 then
+              F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[34](number) -- readRecord
                 if not status then return false end
                 if ownAsked ~= asked then
                   F[11](2) -- push
@@ -2059,10 +2066,10 @@ if nextKey or list and list[nextCommand] then
                 local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
                 for i = first, last, 3 do
                   if position >= to then break end
-                  local after, _3, _4, _5, flags = F[28](number, position) -- readPart
+                  local after, _3, _4, _5, flags = F[31](number, position) -- readPart
                   position = after
                   if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                    local own, its = F[70](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+                    local own, its = F[73](F[4](list[i]), 'find', permit) -- onPermit, stateOf
                     if not own then
                       isOver = true
                     elseif its < ends then units, ends = own, its end
@@ -2070,13 +2077,13 @@ if nextKey or list and list[nextCommand] then
                 end
                 local isAllowed = not isOver and status ~= 'D'
                 if isOver or ownHash ~= hash then
-                  F[81](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                  F[35](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+                  F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+                  F[38](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
                   return true
                 end
-                F[81](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+                F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
                 while from < to do
-                  local after, _3, _4, _5, _6, numbers = F[28](number, from) -- readPart
+                  local after, _3, _4, _5, _6, numbers = F[31](number, from) -- readPart
                   for offset = numbers, after - 8, 8 do
                     F[11]((unpackNumbers('<d', values[number], offset))) -- push
                   end
@@ -2084,22 +2091,22 @@ if nextKey or list and list[nextCommand] then
                 end
                 return true
               end
-            elseif n <= 83 then
-              F[83] = function(first, last, permit) -- answerHeld
+            elseif n <= 86 then
+              F[86] = function(first, last, permit) -- answerHeld
                 local units, ends = nil, 2 ^ 1024
                 for i = first, last, 3 do
                   local own, its = nil, nil
-                  if policyOf[list[i]].hasPermits then own, its = F[70](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+                  if policyOf[list[i]].hasPermits then own, its = F[73](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
                   if own and its < ends then units, ends = own, its end
                 end
                 if not units then return false end
-                F[81](5, now, units, ends) -- pushLongStatus
-                F[35](nil, first, last) -- answerStanding
+                F[84](5, now, units, ends) -- pushLongStatus
+                F[38](nil, first, last) -- answerStanding
                 return true
               end
             else
-              F[84] = function(state, name, window, minTotal, amount) -- addToTally
-                local ledger, paddedName = F[21](state), string.sub(name .. '        ', 1, #'        ') -- openLedger
+              F[87] = function(state, name, window, minTotal, amount) -- addToTally
+                local ledger, paddedName = F[24](state), string.sub(name .. '        ', 1, #'        ') -- openLedger
                 local start, kept, total = now - now % window, '', minTotal
                 for position = 1, #ledger.entries, 40 do
                   local at, earlier, _2, ends, entryName = unpackNumbers('<ddddc8', ledger.entries, position)
@@ -2112,37 +2119,37 @@ if nextKey or list and list[nextCommand] then
                 return total + amount
               end
             end
-          elseif n <= 85 then
-            F[85] = function(state, i, cost) -- recordAtLimit
+          elseif n <= 88 then
+            F[88] = function(state, i, cost) -- recordAtLimit
               local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
               if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
               local held = 0
-              F[37](state, function(instant, units) -- heldOf
+              F[40](state, function(instant, units) -- heldOf
                 if not kind.period or instant >= s[at] then held = held + units end
               end)
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[84](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[87](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
               if limit.kind ~= 'sw' then return true end
               local spent = math.max(s[at + 1] - held, 0)
               if spent + cost > limit.capacity then return true end
-              return F[84](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
+              return F[87](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
             end
-          elseif n <= 86 then
-            F[86] = function(state, cost, waits) -- recordDenial
+          elseif n <= 89 then
+            F[89] = function(state, cost, waits) -- recordDenial
               local isCertain = false
               for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[85](state, i, cost) then isCertain = true end -- recordAtLimit
+                if waits[i] and not limit.soft and F[88](state, i, cost) then isCertain = true end -- recordAtLimit
               end
               return isCertain
             end
           else
-            F[87] = function(count) -- endOf
+            F[90] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
           end
-        elseif n <= 90 then
-          if n <= 88 then
-            F[88] = function(count) -- usedOf
+        elseif n <= 93 then
+          if n <= 91 then
+            F[91] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
               if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
               if limit.kind == 'cc' or not limit.kind then return 0 end
@@ -2150,26 +2157,26 @@ if nextKey or list and list[nextCommand] then
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 89 then
-            F[89] = function(merged) -- mergedUnits
+          elseif n <= 92 then
+            F[92] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
           else
-            F[90] = function(limit) -- familyOf
+            F[93] = function(limit) -- familyOf
               if limit.kind == 'tb' then return 'bucket' end
               if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
               return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
             end
           end
-        elseif n <= 92 then
-          if n <= 91 then
-            F[91] = function(a, b) -- hasSamePace
-              return F[90](a) == F[90](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
+        elseif n <= 95 then
+          if n <= 94 then
+            F[94] = function(a, b) -- hasSamePace
+              return F[93](a) == F[93](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
             end
           else
-            F[92] = function(present, limits) -- keptCounts
+            F[95] = function(present, limits) -- keptCounts
               local from, stays, ofUnit = {}, {}, {}
               for i = 1, #present + #limits do
                 local isPermits = (limits[i] or present[i - #limits].limit).kind == 'cc'
@@ -2187,23 +2194,23 @@ if nextKey or list and list[nextCommand] then
                   if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
                     local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
                     local isOnly = old.kind == 'cc' == (limit.kind == 'cc') and ofUnit[old.kind == 'cc'] == 2
-                    if isOnly and unnamed > 0 or unnamed == 1 and F[91](old, limit) then from[i] = count end -- hasSamePace
+                    if isOnly and unnamed > 0 or unnamed == 1 and F[94](old, limit) then from[i] = count end -- hasSamePace
                   end
                 end
-                if from[i] and F[90](from[i].limit) ~= F[90](limit) then from[i] = nil end -- familyOf, familyOf
+                if from[i] and F[93](from[i].limit) ~= F[93](limit) then from[i] = nil end -- familyOf, familyOf
               end
               return from
             end
           end
-        elseif n <= 93 then
-          F[93] = function(limit, from) -- copyEntries
+        elseif n <= 96 then
+          F[96] = function(limit, from) -- copyEntries
             if from == limit.entries then return end
             if limit.skip then
               limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
               return
             end
             local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-            F[66](limit.entries) -- drop
+            F[69](limit.entries) -- drop
             limit.renewed = true
             if limit.kind == 'sl' then
               for n2 = 1, #list2, 1000 do
@@ -2216,7 +2223,7 @@ if nextKey or list and list[nextCommand] then
             end
           end
         else
-          F[94] = function(count, limit, s, at) -- continueCount
+          F[97] = function(count, limit, s, at) -- continueCount
             local old = count.limit
             if old.rule == limit.rule or limit.kind == 'cw' then
               for n2 = 1, #count.s do
@@ -2225,89 +2232,89 @@ if nextKey or list and list[nextCommand] then
             end
             if old.rule == limit.rule then return end
             if limit.kind == 'tb' then
-              F[60](limit, s, at, F[59](old, count.s)) -- setLevel, levelOf
+              F[63](limit, s, at, F[62](old, count.s)) -- setLevel, levelOf
             elseif limit.kind == 'sw' then
-              F[56](limit, s, at, F[51](old, count.s)) -- fillWindow, entriesOf
+              F[59](limit, s, at, F[54](old, count.s)) -- fillWindow, entriesOf
             elseif limit.kind == 'sl' then
-              F[52](limit, s, at, F[55](count.s)) -- fillLog, newestWindow
+              F[55](limit, s, at, F[58](count.s)) -- fillLog, newestWindow
             elseif limit.kind == 'cw' then
               F[3]('cw').advance(limit, s, at) -- kindOf
               F[3]('cw').move(limit, s, at) -- kindOf
             end
           end
         end
-      elseif n <= 100 then
-        if n <= 97 then
-          if n <= 95 then
-            F[95] = function(counts, previous, limit) -- claimCount
+      elseif n <= 103 then
+        if n <= 100 then
+          if n <= 98 then
+            F[98] = function(counts, previous, limit) -- claimCount
               if previous and previous.id == limit.countId then
                 previous.isClaimed = true
                 return previous
               end
               local fullest
               for _2, count in ipairs(counts) do
-                local isOwn = count == previous or count.limit.id == limit.id and F[90](count.limit) == F[90](limit) -- familyOf, familyOf
-                if isOwn and F[87](count) > now then -- endOf
+                local isOwn = count == previous or count.limit.id == limit.id and F[93](count.limit) == F[93](limit) -- familyOf, familyOf
+                if isOwn and F[90](count) > now then -- endOf
                   count.isClaimed = count.limit.id == limit.id
-                  if not fullest or F[88](count) > F[88](fullest) then fullest = count end -- usedOf, usedOf
+                  if not fullest or F[91](count) > F[91](fullest) then fullest = count end -- usedOf, usedOf
                 end
               end
-              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[88](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
+              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[91](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
               return fullest
             end
-          elseif n <= 96 then
-            F[96] = function(extras, absent, merged) -- setAbsent
+          elseif n <= 99 then
+            F[99] = function(metadata, inactive, merged) -- setInactive
               local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[87](count) -- endOf
+                return count.limit.kind == 'cc' and 2 ^ 53 or F[90](count) -- endOf
               end
-              while #absent > 16 do
+              while #inactive > 16 do
                 local first = 1
-                for i = 2, #absent do
-                  if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+                for i = 2, #inactive do
+                  if rankOf(inactive[i]) < rankOf(inactive[first]) then first = i end
                 end
-                local count = table.remove(absent, first)
-                local from = count.limit.kind == 'tb' and now or F[87](count) -- endOf
-                merged = { math.max(F[89](merged), F[88](count)), math.max(merged[2], from), math.max(merged[3], F[87](count)) } -- mergedUnits, usedOf, endOf
+                local count = table.remove(inactive, first)
+                local from = count.limit.kind == 'tb' and now or F[90](count) -- endOf
+                merged = { math.max(F[92](merged), F[91](count)), math.max(merged[2], from), math.max(merged[3], F[90](count)) } -- mergedUnits, usedOf, endOf
               end
-              extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-              for _2, count in ipairs(absent) do
-                extras.absentUntil = math.max(extras.absentUntil, F[87](count)) -- endOf
+              metadata.inactive, metadata.merged, metadata.inactiveUntil = inactive, merged, merged[3]
+              for _2, count in ipairs(inactive) do
+                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[90](count)) -- endOf
               end
             end
           else
-            F[97] = function(state, position) -- carryOver
-              local counts, after = F[109](state.value, position, state.key) -- readCounts
+            F[100] = function(state, position) -- carryOver
+              local counts, after = F[112](state.value, position, state.key) -- readCounts
               if not counts or #counts == 0 then return nil end
-              F[133](state.policy) -- nameLimits
-              local s, kept = {}, F[92](counts, state.limits) -- keptCounts
-              local absent, merged = F[110](state) -- loadAbsent
-              for _2, count in ipairs(absent) do
+              F[136](state.policy) -- nameLimits
+              local s, kept = {}, F[95](counts, state.limits) -- keptCounts
+              local inactive, merged = F[113](state) -- loadInactive
+              for _2, count in ipairs(inactive) do
                 counts[#counts + 1] = count
               end
               for i, limit in ipairs(state.limits) do
-                local kind, at, count = state.policy.kinds[i], #s + 1, F[95](counts, kept[i], limit) -- claimCount
+                local kind, at, count = state.policy.kinds[i], #s + 1, F[98](counts, kept[i], limit) -- claimCount
                 for n2 = 1, kind.width do
                   s[at + n2 - 1] = 0
                 end
-                if limit.entries then F[93](limit, count and count.limit.entries) end -- copyEntries
+                if limit.entries then F[96](limit, count and count.limit.entries) end -- copyEntries
                 if count then
-                  F[94](count, limit, s, at) -- continueCount
-                elseif F[89](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
+                  F[97](count, limit, s, at) -- continueCount
+                elseif F[92](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
                   kind.advance(limit, s, at)
-                  kind.take(limit, s, at, math.min(F[89](merged), limit.capacity)) -- mergedUnits
+                  kind.take(limit, s, at, math.min(F[92](merged), limit.capacity)) -- mergedUnits
                 end
               end
-              absent = {}
+              inactive = {}
               for _2, count in ipairs(counts) do
-                if not count.isClaimed and F[87](count) > now then absent[#absent + 1] = count end -- endOf
+                if not count.isClaimed and F[90](count) > now then inactive[#inactive + 1] = count end -- endOf
               end
-              F[96](state.extras, absent, merged) -- setAbsent
+              F[99](state.metadata, inactive, merged) -- setInactive
               return s, after
             end
           end
-        elseif n <= 98 then
-          F[98] = function(rules) -- parseLayout
-            local counts = F[109](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        elseif n <= 101 then
+          F[101] = function(rules) -- parseLayout
+            local counts = F[112](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -2317,119 +2324,119 @@ if nextKey or list and list[nextCommand] then
             end
             return counts and layout
           end
-        elseif n <= 99 then
-          F[99] = function(old, mark, limit) -- carryMark
-            if not F[91](old, limit) then return 2 ^ 1024 end -- hasSamePace
+        elseif n <= 102 then
+          F[102] = function(old, mark, limit) -- carryMark
+            if not F[94](old, limit) then return 2 ^ 1024 end -- hasSamePace
             return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
           end
         else
-          F[100] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[133](policy) -- nameLimits
+          F[103] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[136](policy) -- nameLimits
             local limits = policy.limits
-            local kept, newMarks, newLacking = F[92](layout.counts, limits), {}, {} -- keptCounts
+            local kept, newMarks, newLacking = F[95](layout.counts, limits), {}, {} -- keptCounts
             for i, limit in ipairs(limits) do
               local from = kept[i]
-              newMarks[i] = from and F[99](from.limit, marks[from.index], limit) or 0 -- carryMark
+              newMarks[i] = from and F[102](from.limit, marks[from.index], limit) or 0 -- carryMark
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
         end
-      elseif n <= 103 then
-        if n <= 101 then
-          F[101] = function(state, held, withChoice) -- pushReplyPrefix
-            local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
-            if chosen == '' and held == 0 and F[112](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[112](state), held) .. chosen) -- push, blockedFor
+      elseif n <= 106 then
+        if n <= 104 then
+          F[104] = function(state, held, withChoice) -- pushReplyPrefix
+            local chosen = withChoice and state.policy.choice == '' and state.metadata.choice or ''
+            if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
           end
-        elseif n <= 102 then
-          F[102] = function(position, costs) -- checkAny
+        elseif n <= 105 then
+          F[105] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-              local state = (cost > 0 and F[4] or F[36])(position) -- stateOf, peekState
-              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[72](nil, position) -- addLevels
+              local state = (cost > 0 and F[4] or F[39])(position) -- stateOf, peekState
+              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[75](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[101](state, not isTaken and state.ledger and F[37](state) or 0) -- pushReplyPrefix, heldOf
-              if isTaken then F[15](state, cost) end -- takeFrom
+              F[104](state, not isTaken and state.ledger and F[40](state) or 0) -- pushReplyPrefix, heldOf
+              if isTaken then F[18](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
                 for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
                   F[11](s[at]) -- push
                 end
               end
-              if levels then F[73](F[72](levels, position)) end -- pushLevels, addLevels
+              if levels then F[76](F[75](levels, position)) end -- pushLevels, addLevels
             end
           end
         else
-          F[103] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-            local status, ends = F[31](undone) -- readRecord
-            if status then F[29](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[82](number, i, i, '', asked, hash) then return end -- repeatAnswer
+          F[106] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+            local status, ends = F[34](undone) -- readRecord
+            if status then F[32](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
+            if number and F[85](number, i, i, '', asked, hash) then return end -- repeatAnswer
             local state, from = F[4](list[i]), filled + 2 -- stateOf
-            local done = F[69](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
-            if done and hold then F[22](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-            F[35](done and 1 or 0, i, i) -- answerStanding
-            local parts = number and F[16](state.key, state.policy.rules, 0, from) -- partText
-            if number then F[17](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
+            local done = F[72](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
+            if done and hold then F[25](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
+            F[38](done and 1 or 0, i, i) -- answerStanding
+            local parts = number and F[19](state.key, state.policy.rules, 0, from) -- partText
+            if number then F[20](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
         end
-      elseif n <= 105 then
-        if n <= 104 then
-          F[104] = function(i, _2, us) -- blockKey
-            F[113](F[4](list[i]), us) -- block, stateOf
-            F[35](1, i, i) -- answerStanding
+      elseif n <= 108 then
+        if n <= 107 then
+          F[107] = function(i, _2, us) -- blockKey
+            F[116](F[4](list[i]), us) -- block, stateOf
+            F[38](1, i, i) -- answerStanding
           end
         else
-          F[105] = function(i) -- peekKey
-            F[35](0, i, i, true) -- answerStanding
+          F[108] = function(i) -- peekKey
+            F[38](0, i, i, true) -- answerStanding
           end
         end
-      elseif n <= 106 then
-        F[106] = function(i) -- readUsage
-          F[101](F[36](list[i]), 0, true) -- pushReplyPrefix, peekState
-          F[35](1, i, i) -- answerStanding
+      elseif n <= 109 then
+        F[109] = function(i) -- readUsage
+          F[104](F[39](list[i]), 0, true) -- pushReplyPrefix, peekState
+          F[38](1, i, i) -- answerStanding
           F[11](0) -- push
           local count = filled
-          F[37](F[36](list[i]), function(at, held) -- heldOf, peekState
+          F[40](F[39](list[i]), function(at, held) -- heldOf, peekState
             F[11](at) -- push
             F[11](held) -- push
           end)
           reply[count] = (filled - count) / 2
-          local _2, waits = F[10](F[36](list[i]), 1) -- peek, peekState
+          local _2, waits = F[10](F[39](list[i]), 1) -- peek, peekState
           for n2 = 1, #policyOf[list[i]].limits do
             F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
           end
         end
       else
-        F[107] = function(state) -- ownExtras
-          if state.extras.isShared then state.extras = { choice = state.extras.choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' } end
-          return state.extras
+        F[110] = function(state) -- ownMetadata
+          if state.metadata.isShared then state.metadata = { choice = state.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, text = '' } end
+          return state.metadata
         end
       end
-    elseif n <= 120 then
-      if n <= 113 then
-        if n <= 110 then
-          if n <= 108 then
-            F[108] = function(state) -- readExtras
+    elseif n <= 123 then
+      if n <= 116 then
+        if n <= 113 then
+          if n <= 111 then
+            F[111] = function(state) -- readMetadata
               local value, position = state.value, 1
               if string.sub(value, 1, 1) == '!' then
                 local head = #value > 33 and F[6](4, value, 2) -- readNumbers
                 if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local extras = F[107](state) -- ownExtras
+                local metadata = F[110](state) -- ownMetadata
                 position = 34 + head[4]
-                if head[1] > now then extras.blockedUntil, extras.blockUs = math.min(head[1], now + head[2]), head[2] end
-                if head[3] > now then extras.absentUntil, extras.text = head[3], string.sub(value, 34, position - 1) end
+                if head[1] > now then metadata.blockedUntil, metadata.blockUs = math.min(head[1], now + head[2]), head[2] end
+                if head[3] > now then metadata.inactiveUntil, metadata.text = head[3], string.sub(value, 34, position - 1) end
               end
               local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[107](state).choice = choice end -- ownExtras
+              if choice then F[110](state).choice = choice end -- ownMetadata
               return after or position
             end
-          elseif n <= 109 then
-            F[109] = function(text, position, key) -- readCounts
+          elseif n <= 112 then
+            F[112] = function(text, position, key) -- readCounts
               local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
               if not ids then return nil end
               local counts = {}
               for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[132](id), #counts + 1 -- parseLimit
+                local limit, i = F[135](id), #counts + 1 -- parseLimit
                 local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                 if not s then return nil end
                 at = at + 8 * limit.width
@@ -2439,55 +2446,55 @@ if nextKey or list and list[nextCommand] then
               return counts, at
             end
           else
-            F[110] = function(state) -- loadAbsent
-              local extras = F[107](state) -- ownExtras
-              if not extras.absent then
-                extras.merged = #extras.text > 24 and F[6](3, extras.text, 1) or { 0, 0, 0 } -- readNumbers
-                extras.absent = F[109](extras.text, 25, state.key) or {} -- readCounts
+            F[113] = function(state) -- loadInactive
+              local metadata = F[110](state) -- ownMetadata
+              if not metadata.inactive then
+                metadata.merged = #metadata.text > 24 and F[6](3, metadata.text, 1) or { 0, 0, 0 } -- readNumbers
+                metadata.inactive = F[112](metadata.text, 25, state.key) or {} -- readCounts
               end
-              return extras.absent, extras.merged
+              return metadata.inactive, metadata.merged
             end
           end
-        elseif n <= 111 then
-          F[111] = function(state) -- buildHead
-            local extras, policy = state.extras, state.policy
-            local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
-            if ends == 0 and extras.choice == policy.choice then return policy.header, 0 end
-            local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
-            if extras.absent and extras.absentUntil > 0 then
+        elseif n <= 114 then
+          F[114] = function(state) -- buildHead
+            local metadata, policy = state.metadata, state.policy
+            local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
+            if ends == 0 and metadata.choice == policy.choice then return policy.header, 0 end
+            local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
+            if metadata.inactive and metadata.inactiveUntil > 0 then
               local ids, numbers = {}, ''
-              for i, count in ipairs(extras.absent) do
+              for i, count in ipairs(metadata.inactive) do
                 ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
               end
-              text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+              text = pack('<ddd', unpack(metadata.merged)) .. table.concat(ids, ';') .. '|' .. numbers
             end
-            if ends > 0 then head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head end
+            if ends > 0 then head = '!' .. pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text) .. text .. head end
             return head, ends
           end
-        elseif n <= 112 then
-          F[112] = function(state) -- blockedFor
-            local left = state.extras.blockedUntil - now
+        elseif n <= 115 then
+          F[115] = function(state) -- blockedFor
+            local left = state.metadata.blockedUntil - now
             return left > 0 and left or 0
           end
         else
-          F[113] = function(state, us) -- block
-            local extras = F[107](state) -- ownExtras
+          F[116] = function(state, us) -- block
+            local metadata = F[110](state) -- ownMetadata
             if not us then
-              extras.blockedUntil, extras.blockUs = 0, 0
-            elseif now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
+              metadata.blockedUntil, metadata.blockUs = 0, 0
+            elseif now + us > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + us, us end
           end
         end
-      elseif n <= 116 then
-        if n <= 114 then
-          F[114] = function(state) -- choose
-            if state.extras.isShared then
-              state.extras = state.policy.extras
+      elseif n <= 119 then
+        if n <= 117 then
+          F[117] = function(state) -- choose
+            if state.metadata.isShared then
+              state.metadata = state.policy.metadata
             else
-              state.extras.choice = state.policy.choice
+              state.metadata.choice = state.policy.choice
             end
           end
-        elseif n <= 115 then
-          F[115] = function(refunds, instant) -- positionOf
+        elseif n <= 118 then
+          F[118] = function(refunds, instant) -- positionOf
             local total = refunds.passed
             for i = 2, #refunds.list, 2 do
               total = total + refunds.list[i]
@@ -2495,15 +2502,15 @@ if nextKey or list and list[nextCommand] then
             return instant + total
           end
         else
-          F[116] = function(refunds, instant) -- positionTaken
-            local position, last = F[115](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[115](refunds, 0), {} end -- positionOf
+          F[119] = function(refunds, instant) -- positionTaken
+            local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
             return position
           end
         end
-      elseif n <= 118 then
-        if n <= 117 then
-          F[117] = function(refunds, position) -- instantOf
+      elseif n <= 121 then
+        if n <= 120 then
+          F[120] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -2512,13 +2519,13 @@ if nextKey or list and list[nextCommand] then
             return instant
           end
         else
-          F[118] = function(list2, index) -- removeRefund
+          F[121] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
         end
-      elseif n <= 119 then
-        F[119] = function(refunds, position, size) -- addRefund
+      elseif n <= 122 then
+        F[122] = function(refunds, position, size) -- addRefund
           local list2, index = refunds.list, 1
           while list2[index] and list2[index] <= position do
             index = index + 2
@@ -2526,53 +2533,53 @@ if nextKey or list and list[nextCommand] then
           table.insert(list2, index, position)
           table.insert(list2, index + 1, size)
           while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-            refunds.passed = refunds.passed + F[118](list2, 1) -- removeRefund
+            refunds.passed = refunds.passed + F[121](list2, 1) -- removeRefund
           end
           if #list2 <= 128 then return end
           local nearest = 3
           for i = 5, #list2, 2 do
             if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
           end
-          list2[nearest - 1] = list2[nearest - 1] + F[118](list2, nearest) -- removeRefund
+          list2[nearest - 1] = list2[nearest - 1] + F[121](list2, nearest) -- removeRefund
         end
       else
-        F[120] = function(policy) -- idOf
+        F[123] = function(policy) -- idOf
           policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
           return policy.id
         end
       end
-    elseif n <= 126 then
-      if n <= 123 then
-        if n <= 121 then
-          F[121] = function(state, value) -- readRefunds
+    elseif n <= 130 then
+      if n <= 126 then
+        if n <= 124 then
+          F[124] = function(state, value) -- readRefunds
             local width = (#value - 8) / 8
             local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
             while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
               local last = n2 + 1 + 2 * numbers[n2 + 1]
               local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[115](refunds, 0)) -- positionOf
+              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[118](refunds, 0)) -- positionOf
             end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[120](state.policy) then return all end -- idOf
+            if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
             all = {}
             for i = 1, #state.limits do
               all[i] = { passed = maxPassed, list = {} }
             end
             return all
           end
-        elseif n <= 122 then
-          F[122] = function(all, policy) -- refundsText
+        elseif n <= 125 then
+          F[125] = function(all, policy) -- refundsText
             local text, isAny = '', false
             for i = 1, #all do
               local passed, list2 = all[i].passed, all[i].list
               isAny = isAny or passed > 0 or #list2 > 0
               text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
             end
-            return isAny and F[120](policy) .. text or '' -- idOf
+            return isAny and F[123](policy) .. text or '' -- idOf
           end
         else
-          F[123] = function(state, action, permit) -- onAnyPermit
-            local isHeld = state.policy.hasPermits and F[70](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.extras.absentUntil > now and F[110](state) or {}) do -- loadAbsent
+          F[126] = function(state, action, permit) -- onAnyPermit
+            local isHeld = state.policy.hasPermits and F[73](state, action, permit) ~= nil -- onPermit
+            for _2, count in ipairs(state.metadata.inactiveUntil > now and F[113](state) or {}) do -- loadInactive
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -2583,39 +2590,41 @@ if nextKey or list and list[nextCommand] then
             return isHeld
           end
         end
-      elseif n <= 124 then
-        F[124] = function(state) -- isCurrent
-          if state.extras ~= state.policy.extras then return false end
-          local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-          for i = 1, #limits do
-            local limit, at = limits[i], ats[i]
-            if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+      elseif n <= 128 then
+        if n <= 127 then
+          F[127] = function(state) -- isCurrent
+            if state.metadata ~= state.policy.metadata then return false end
+            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
+            for i = 1, #limits do
+              local limit, at = limits[i], ats[i]
+              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+            end
+            return true
           end
-          return true
+        else
+          F[128] = function(first, last, permit, hasOnlyPermits) -- extend
+            local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
+            for i = first, last, 3 do
+              held[i] = F[126](F[39](list[i]), 'find', permit) and F[73](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+              if not held[i] and list[i + 1] > 0 then isWhole = false end
+            end
+            local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
+              if policyOf[list[i]].hasBucket then F[21](F[4](list[i]), ttlUs) end -- keepRefunds, stateOf
+              if flags % 8 >= 4 and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
+            end
+            for i = first, last, 3 do
+              local status, ttlUs = F[28](list[i + 2], first, last, extendPart, true) -- eachReserved
+              if status then isFound = true end
+              if status == 'S' then
+                isLost = true
+              elseif status then F[32](list[i + 2], 'A', now + ttlUs) end -- changeRecord
+            end
+            local done = not isLost and (isFound or isWhole and next(held))
+            F[38](done and 1 or 0, first, last) -- answerStanding
+          end
         end
-      elseif n <= 125 then
-        F[125] = function(first, last, permit, hasOnlyPermits) -- extend
-          local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
-          for i = first, last, 3 do
-            held[i] = F[123](F[36](list[i]), 'find', permit) and F[70](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
-            if not held[i] and list[i + 1] > 0 then isWhole = false end
-          end
-          local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
-            if policyOf[list[i]].hasBucket then F[18](F[4](list[i]), ttlUs) end -- keepRefunds, stateOf
-            if flags % 8 >= 4 and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
-          end
-          for i = first, last, 3 do
-            local status, ttlUs = F[25](list[i + 2], first, last, extendPart, true) -- eachReserved
-            if status then isFound = true end
-            if status == 'S' then
-              isLost = true
-            elseif status then F[29](list[i + 2], 'A', now + ttlUs) end -- changeRecord
-          end
-          local done = not isLost and (isFound or isWhole and next(held))
-          F[35](done and 1 or 0, first, last) -- answerStanding
-        end
-      else
-        F[126] = function(limit, s, at, previous) -- clearLimit
+      elseif n <= 129 then
+        F[129] = function(limit, s, at, previous) -- clearLimit
           local kind = F[3](limit.kind) -- kindOf
           if limit.keepsPrevious and not previous then
             kind.clear(s, at)
@@ -2627,38 +2636,41 @@ if nextKey or list and list[nextCommand] then
           end
           return nil
         end
-      end
-    elseif n <= 129 then
-      if n <= 127 then
-        F[127] = function(old, state) -- keepPrevious
-          local absent, hasTotal = F[110](state), false -- loadAbsent
-          for _2, count in ipairs((F[110](old))) do -- loadAbsent
-            local ends = count.limit.keepsPrevious and F[126](count.limit, count.s, 1) -- clearLimit
-            if ends then absent[#absent + 1], state.extras.absentUntil = count, math.max(state.extras.absentUntil, ends) end
+      else
+        F[130] = function(old, state) -- keepPrevious
+          local inactive, hasTotal = F[113](state), false -- loadInactive
+          for _2, count in ipairs((F[113](old))) do -- loadInactive
+            local ends = count.limit.keepsPrevious and F[129](count.limit, count.s, 1) -- clearLimit
+            if ends then
+              inactive[#inactive + 1] = count
+              state.metadata.inactiveUntil = math.max(state.metadata.inactiveUntil, ends)
+            end
           end
           for n2, limit in ipairs(old.limits) do
-            if F[126](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
+            if F[129](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
           end
-          if hasTotal or absent[1] then state.s, state.extras.choice = old.s, old.extras.choice end
+          if hasTotal or inactive[1] then state.s, state.metadata.choice = old.s, old.metadata.choice end
         end
-      elseif n <= 128 then
-        F[128] = function(i, _2, only, previous) -- reset
+      end
+    elseif n <= 133 then
+      if n <= 131 then
+        F[131] = function(i, _2, only, previous) -- reset
           local old = F[4](list[i]) -- stateOf
           if only then
-            F[126](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
-            if old.limits[only].entries then F[66](old.limits[only].entries) end -- drop
-            return F[35](1, i, i) -- answerStanding
+            F[129](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
+            if old.limits[only].entries then F[69](old.limits[only].entries) end -- drop
+            return F[38](1, i, i) -- answerStanding
           end
-          local ledger = F[21](old) -- openLedger
+          local ledger = F[24](old) -- openLedger
           ledger.resetAt, ledger.entries, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
           values[list[i]], states[list[i]] = false, nil
           F[4](list[i]).ledger = ledger -- stateOf
-          if not previous then F[127](old, F[4](list[i])) end -- keepPrevious, stateOf
+          if not previous then F[130](old, F[4](list[i])) end -- keepPrevious, stateOf
           call('DEL', KEYS[list[i]])
-          F[35](1, i, i) -- answerStanding
+          F[38](1, i, i) -- answerStanding
         end
-      else
-        F[129] = function(rule, pattern) -- numbersIn
+      elseif n <= 132 then
+        F[132] = function(rule, pattern) -- numbersIn
           local numbers = { string.match(rule, pattern) }
           for i = 1, #numbers do
             numbers[i] = tonumber(numbers[i])
@@ -2666,10 +2678,8 @@ if nextKey or list and list[nextCommand] then
           end
           return numbers[1] and numbers
         end
-      end
-    elseif n <= 131 then
-      if n <= 130 then
-        F[130] = function(limit) -- impliedId
+      else
+        F[133] = function(limit) -- impliedId
           if limit.kind == 'cw' then return F[3]('cw').impliedId(limit.rule) end -- kindOf
           if limit.kind == 'tb' then return '/1s' end
           if limit.kind == 'cc' then return '/concurrency' end
@@ -2678,31 +2688,48 @@ if nextKey or list and list[nextCommand] then
           end
           return '/' .. limit.rule
         end
-      else
-        F[131] = function(limit, text) -- named
+      end
+    elseif n <= 135 then
+      if n <= 134 then
+        F[134] = function(limit, text) -- named
           limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?(.*)')
           limit.rule = string.match(limit.countId, '[^=]*$')
-          limit.id = string.match(limit.countId, '^(.*)=') or F[130](limit) -- impliedId
+          limit.id = string.match(limit.countId, '^(.*)=') or F[133](limit) -- impliedId
           return limit
         end
+      else
+        F[135] = function(text) -- parseLimit
+          local rule = string.match(text, '[^=~]*$')
+          local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
+          local arguments = kind and kind.decode(rule, F[132]) -- numbersIn
+          local limit = arguments and kind.create(0, unpack(arguments)) or nil
+          if limit then
+            limit.width = kind.width
+          elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
+          return limit and F[134](limit, text) -- named
+        end
       end
-    elseif n <= 132 then
-      F[132] = function(text) -- parseLimit
-        local rule = string.match(text, '[^=~]*$')
-        local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
-        local arguments = kind and kind.decode(rule, F[129]) -- numbersIn
-        local limit = arguments and kind.create(0, unpack(arguments)) or nil
-        if limit then
-          limit.width = kind.width
-        elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-        return limit and F[131](limit, text) -- named
-      end
-    else
-      F[133] = function(policy) -- nameLimits
+    elseif n <= 136 then
+      F[136] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[131](policy.limits[i], nextText()) -- named
+          F[134](policy.limits[i], nextText()) -- named
         end
+      end
+    else
+      F[137] = function(first, last) -- takeOrCharge
+        local start = filled
+        local longest, delays = F[13](first, last) -- take
+        for i = first, delays and last or 0, 3 do
+          local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
+          if isLeft and list[i + 1] > 0 then F[71](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+        end
+        if longest == 0 then return end
+        for n2 = start + 1, filled do
+          reply[n2] = nil
+        end
+        filled = start
+        F[38](0, first, last, true) -- answerStanding
       end
     end
     return F[n]
@@ -2713,4 +2740,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 2079978246a5e60308aa1703046a7c45ec9cffab and "user_script:12", see line 12.
+-- If an error of Redis names the script 0a666aeb6c7d06d630d56a4d65df87d68fe650ff and "user_script:12", see line 12.

@@ -11,7 +11,7 @@ export const USAGE = {
   /** A call that needs one function of a group needs most of them. To define them together takes half the time. */
   groups: [
     "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
-    "take peekAll takeFrom",
+    "take readTakeOptions answerRetry peekAll takePart takeFrom",
     "partText writeRecord keepRefunds latestStart",
     "loadLedger openLedger changeHold withHold",
     "settle eachReserved settlePart release readPart changeRecord readReceipt readRecord",
@@ -20,7 +20,7 @@ export const USAGE = {
   ].map((names) => names.split(" ")),
   /** Room for a function costs every call 50 instructions. Those of these files get it only if a call needs one. */
   rareFiles:
-    "changed-limits rules extras refunds commands reservations answers certain-excess reset-key".split(
+    "changed-limits rules metadata refunds commands reservations answers certain-excess reset-key take-or-charge".split(
       " ",
     ),
 };

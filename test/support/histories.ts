@@ -340,7 +340,7 @@ export const BUSY_REFUNDS: fc.Arbitrary<History> = fc
   }));
 
 /**
- * Keys whose limits change with almost every step, with blocks and choices. Some get more absent counts than they
+ * Keys whose limits change with almost every step, with blocks and choices. Some get more inactive counts than they
  * keep apart.
  */
 export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) => {

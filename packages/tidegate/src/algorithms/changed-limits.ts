@@ -1,24 +1,30 @@
-// Converts the state of a key to other limits. New numbers keep the count. Another algorithm or window has a count of
-// its own, and the old one stays for an undo. A bucket keeps its level, up to its new capacity.
+// Converts the state of a key to other limits. A limit continues the count of the same limit (same-limit.ts), if both
+// are of one family. Every other count becomes inactive: it stays until it expires, in case its limit returns.
 //
-// Example: a key has used 80 of 100 a day. Under 150 a day, it has 70 left. Under 50 an hour, it has all 50, and the 80
-// become an absent count, which applies again if a daily limit returns before midnight.
+//   a key has used 80 of 100 a day, and gets    the limit starts with               the 80 then
+//   150 a day                                   80                                  are in use
+//   50 an hour: another family                  0                                   are inactive
+//   the daily limit back                        its inactive count                  are in use
+//   a name for the limit                        80                                  are also inactive, under the old id
+//   the old id back                             the fuller of these two counts      are in use
+//   a bucket of 50 in place of one of 100       50                                  are also inactive
+//   its 17th other limit in a row               at most the units of `merged`       may be in `merged`
 //
 // Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
 
 import { moveCalendarWindow, movedMark } from "./calendar-window/arithmetic.ts";
 import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";
+import { freshState, type Receipt, TAKEN_LAST } from "./key-state.ts";
 import {
-  advanceExtras,
+  advanceMetadata,
   endOf,
-  extrasOf,
-  type KeyExtras,
+  type KeyMetadata,
   type LimitCount,
   type MergedCount,
+  metadataOf,
   stateOfCount,
   usedOf,
-} from "./extras.ts";
-import { freshState, type Receipt, TAKEN_LAST } from "./key-state.ts";
+} from "./metadata.ts";
 import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
 import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
 import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
@@ -26,12 +32,11 @@ import { mapLimits, type State } from "./state.ts";
 import { countIdOf, storedIdOf } from "./stored-rules.ts";
 import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
-/** Maximum number of absent counts of a key. Further ones are merged. */
-const MAX_ABSENT = 16;
+/** Maximum number of inactive counts of a key. Further ones are merged. */
+const MAX_INACTIVE = 16;
 
 /**
- * Converts the states of the limits `before` to the limits `after`. A count becomes absent, unless a limit with its id
- * takes over all of it.
+ * Converts the states of the limits `before` to the limits `after`.
  * @param isPeek whether `keyState` must stay as it is. Otherwise, do not use it afterwards.
  */
 export function carryOver(
@@ -41,31 +46,36 @@ export function carryOver(
   isPeek = false,
 ): State {
   const { now } = keyState;
-  const extras = advanceExtras(extrasOf(keyState), now);
-  const present = countsOf(before, keyState);
-  const counts = [...present, ...extras.absent].filter((count) => endOf(count) > now);
-  const absent = new Set(counts);
+  const metadata = advanceMetadata(metadataOf(keyState), now);
+  const active = countsOf(before, keyState);
+  const counts = [...active, ...metadata.inactive].filter((count) => endOf(count) > now);
+  const inactive = new Set(counts);
   const kept = keptCounts(before, after);
   const carried = freshState(after, now);
   mapLimits(after, carried, (limit, state) => {
-    const previous = present[kept[state.index]!];
+    const previous = active[kept[state.index]!];
+    // The usual case: the stored numbers mean the same under the new limit.
     if (previous?.id === countIdOf(limit)) {
       copyCount(previous, state, !isPeek);
-      absent.delete(previous);
+      inactive.delete(previous);
       return;
     }
-    // After an undo, the limit may find an absent count too. The fullest one goes on.
-    const own = counts.filter((count) => count === previous || isCountOf(count, limit));
-    const [fullest] = own.sort((a, b) => usedOf(b, now) - usedOf(a, now));
-    if (fullest) continueCount(fullest, limit, state);
-    else raise(limit, state, Math.min(unitsOf(extras.merged, now), limit.limit));
-    for (const count of own) {
-      const stays =
-        !hasSameId(count.limit, limit) || (count === fullest && overflows(count, limit, now));
-      if (!stays) absent.delete(count);
-    }
+    const candidates = counts.filter((count) => count === previous || isCountOf(count, limit));
+    if (candidates.length === 0)
+      raise(limit, state, Math.min(unitsOf(metadata.merged, now), limit.limit));
+    else
+      for (const replaced of continueFullest(candidates, limit, state)) inactive.delete(replaced);
   });
-  return { ...carried, extras: withAbsent(extras, [...absent], now) };
+  return { ...carried, metadata: withInactive(metadata, [...inactive], now) };
+}
+
+/** Fills the empty state of a limit with the fullest of its counts. Returns the counts that no undo will need. */
+function continueFullest(counts: LimitCount[], limit: CompiledLimit, state: State): LimitCount[] {
+  const { now } = state;
+  const [fullest, ...others] = counts.sort((a, b) => usedOf(b, now) - usedOf(a, now));
+  continueCount(fullest!, limit, state);
+  const covered = overflows(fullest!, limit, now) ? others : counts;
+  return covered.filter((count) => hasSameId(count.limit, limit));
 }
 
 /** Limits of one family differ only in their numbers, so they can share a count. */
@@ -173,12 +183,12 @@ export function countsOf(limits: readonly CompiledLimit[], keyState: State): Lim
   }));
 }
 
-/** Sets the absent counts. Of too many, it merges those that expire first, and permits last. */
-function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyExtras {
-  let { merged } = extras;
-  while (absent.length > MAX_ABSENT) {
-    const ends = absent.map((count) => (isPermits(count.limit) ? 2 ** 53 : endOf(count)));
-    const count = absent.splice(ends.indexOf(Math.min(...ends)), 1)[0]!;
+/** Sets the inactive counts. Of too many, it merges those that expire first, and permits last. */
+function withInactive(metadata: KeyMetadata, inactive: LimitCount[], now: number): KeyMetadata {
+  let { merged } = metadata;
+  while (inactive.length > MAX_INACTIVE) {
+    const ends = inactive.map((count) => (isPermits(count.limit) ? 2 ** 53 : endOf(count)));
+    const count = inactive.splice(ends.indexOf(Math.min(...ends)), 1)[0]!;
     merged = {
       units: Math.max(unitsOf(merged, now), usedOf(count, now)),
       // The units of a bucket return evenly. Others may all stay until the end.
@@ -186,7 +196,12 @@ function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyEx
       until: Math.max(merged.until, endOf(count)),
     };
   }
-  return { ...extras, absent, merged, absentUntil: Math.max(merged.until, ...absent.map(endOf)) };
+  return {
+    ...metadata,
+    inactive,
+    merged,
+    inactiveUntil: Math.max(merged.until, ...inactive.map(endOf)),
+  };
 }
 
 function unitsOf({ units, from, until }: MergedCount, now: number): number {

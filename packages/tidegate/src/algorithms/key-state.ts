@@ -21,7 +21,7 @@ import {
   take,
 } from "./dispatch.ts";
 import type { EntryLog } from "./entry-log.ts";
-import { extrasOf, stateOfCount } from "./extras.ts";
+import { metadataOf, stateOfCount } from "./metadata.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, positionOf, positionTaken, type Refunds } from "./refunds.ts";
 import { briefState, createState, mapLimits, type State, stateOfLimit, widthOf } from "./state.ts";
@@ -50,7 +50,7 @@ export function viewOf(limits: readonly CompiledLimit[], keyState: State): State
   const view = briefState(width, keyState.now, entries);
   for (let index = 0; index < width; index += 1)
     view.numbers[view.at + index] = keyState.numbers[keyState.at + index]!;
-  return keyState.extras === undefined ? view : { ...view, extras: keyState.extras };
+  return keyState.metadata === undefined ? view : { ...view, metadata: keyState.metadata };
 }
 
 /** A mark that stands for the units taken last. */
@@ -176,7 +176,7 @@ export function findPermit(
   return held.filter((permit) => permit !== undefined).sort((a, b) => a.expiresAt - b.expiresAt)[0];
 }
 
-/** Releases a permit, also from absent limits. Returns false if it is not held. */
+/** Releases a permit, also from inactive limits. Returns false if it is not held. */
 export function releasePermit(
   limits: readonly CompiledLimit[],
   keyState: State,
@@ -184,7 +184,7 @@ export function releasePermit(
 ): boolean {
   const release = (_: CompiledLimit, state: State) => releaseConcurrency(state, id);
   const released = mapPermits(limits, keyState, release);
-  for (const count of extrasOf(keyState).absent) {
+  for (const count of metadataOf(keyState).inactive) {
     released.push(...mapPermits([count.limit], stateOfCount(count, keyState.now), release));
   }
   return released.includes(true);

@@ -17,8 +17,8 @@ export interface State {
   /** The limit's entries are `entries[index]`. Undefined if no limit has any. */
   readonly entries: KeyEntries | undefined;
   readonly index: number;
-  /** Only in the state of a whole key in memory, and only if it has any. See extrasOf(). */
-  readonly extras?: object | undefined;
+  /** Only in the state of a whole key in memory, and only if it has any. See metadataOf(). */
+  readonly metadata?: object | undefined;
 }
 
 /** Returns the state of a key that has `numbers` for itself. */

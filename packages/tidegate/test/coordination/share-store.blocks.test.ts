@@ -75,7 +75,7 @@ test("a block replaces a cached denial", async () => {
   assert.equal((await a.check(quota)).limitName, "blocked");
 });
 
-test("the fallback keeps absent counts, and a block that the store did not get", async () => {
+test("the fallback keeps inactive counts, and a block that the store did not get", async () => {
   const { a, quota, shared } = await createNodes("central", { onStoreFailure: "share" });
   shared.set("down");
   await a.check(quota);

@@ -1,7 +1,7 @@
 // Ends a block in a node's memory once the store has allowed the key. The count stays, or a flapping store would hand
 // out a limit with each outage. That count may still deny the key, but it starts no second block.
 
-import { extrasOf } from "../../algorithms/extras.ts";
+import { metadataOf } from "../../algorithms/metadata.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { type Policy, withOtherLimits } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
@@ -16,7 +16,7 @@ const LIFTED = "(lifted)";
 export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt: number): void {
   const location = memory.keys.findAnywhere(policy, key);
   if (!location?.table.isBlocked(location.slot)) return;
-  const { blockedUntil, blockUs } = extrasOf(location.table.wholeOf(location.slot, memory.now()));
+  const { blockedUntil, blockUs } = metadataOf(location.table.wholeOf(location.slot, memory.now()));
   if (blockedUntil - blockUs > askedAt) return;
   location.table.unblock(location.slot);
   location.table.choose(location.slot, LIFTED);
@@ -26,7 +26,7 @@ export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt
 export function isLifted(memory: InMemory, { policy, key }: Part): boolean {
   const location = policy.blockUs > 0 && memory.keys.findAnywhere(policy, key);
   return (
-    !!location && extrasOf(location.table.wholeOf(location.slot, memory.now())).choice === LIFTED
+    !!location && metadataOf(location.table.wholeOf(location.slot, memory.now())).choice === LIFTED
   );
 }
 

@@ -282,7 +282,7 @@ export class KeySpace {
     return (hash >>> 8) % SHARED_COUNTS;
   }
 
-  /** Removes a key, with its extras. */
+  /** Removes a key, with its metadata. */
   remove(policy: Policy, key: string): void {
     const location = this.findAnywhere(policy, key);
     location?.table.remove(location.slot);

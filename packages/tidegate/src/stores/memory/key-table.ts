@@ -10,14 +10,14 @@ import {
   isLimited,
 } from "../../algorithms/dispatch.ts";
 import {
-  advanceExtras,
-  bytesOfExtras,
-  extrasOf,
-  followClockExtras,
+  advanceMetadata,
+  bytesOfMetadata,
+  followClockMetadata,
   isLimiting,
-  type KeyExtras,
-  NO_EXTRAS,
-} from "../../algorithms/extras.ts";
+  type KeyMetadata,
+  metadataOf,
+  NO_METADATA,
+} from "../../algorithms/metadata.ts";
 import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state.ts";
 import { LargeMap } from "../../policy/large-map.ts";
 import type { Random } from "../../ports/random.ts";
@@ -38,7 +38,7 @@ export type CountName = string | number;
 
 /** The keys of one policy with the same state width. A slot is a number. */
 export class KeyTable {
-  /** Whether keys have different limits, or extras. Then call adopt() before deciding on a slot. */
+  /** Whether keys have different limits, or metadata. Then call adopt() before deciding on a slot. */
   mixed = false;
   /** How often all keys have moved to the first chunk. */
   shrinks = 0;
@@ -48,10 +48,10 @@ export class KeyTable {
   #definitions: (readonly CompiledLimit[])[] = [];
   /** Logs and permits by slot; undefined until there are any. */
   #entries: (KeyEntries | undefined)[] | undefined;
-  /** Extras by slot; undefined until there are any. */
-  #extras: (KeyExtras | undefined)[] | undefined;
+  /** Metadata by slot; undefined until there are any. */
+  #metadata: (KeyMetadata | undefined)[] | undefined;
   readonly #shared: SharedValues;
-  /** Size of the entries and extras by slot, as counted in #usage. */
+  /** Size of the entries and metadata by slot, as counted in #usage. */
   readonly #entryBytes: number[] = [];
   readonly #usage: MemoryUsage;
   readonly #stride: number;
@@ -110,11 +110,11 @@ export class KeyTable {
     return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
   }
 
-  /** Like stateOf(), with the extras. Plain checks need none, and are faster without. */
+  /** Like stateOf(), with the metadata. Plain checks need none, and are faster without. */
   wholeOf(slot: number, now: number): State {
     const state = this.stateOf(slot, now);
-    const extras = this.#extras?.[slot];
-    return extras === undefined ? state : { ...state, extras };
+    const metadata = this.#metadata?.[slot];
+    return metadata === undefined ? state : { ...state, metadata };
   }
 
   /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
@@ -129,10 +129,10 @@ export class KeyTable {
     this.mixed = true;
   }
 
-  /** Advances the extras of a slot, and converts its state to `limits`. Returns whether the list has changed. */
+  /** Advances the metadata of a slot, and converts its state to `limits`. Returns whether the list has changed. */
   adopt(slot: number, limits: readonly CompiledLimit[], now: number): boolean {
-    const extras = this.#extras?.[slot];
-    if (extras !== undefined) this.#setExtras(slot, advanceExtras(extras, now));
+    const metadata = this.#metadata?.[slot];
+    if (metadata !== undefined) this.#setMetadata(slot, advanceMetadata(metadata, now));
     const before = this.#definitions[slot]!;
     if (before === limits) return false;
     this.#define(slot, limits);
@@ -143,37 +143,42 @@ export class KeyTable {
 
   /** Whether a slot has a block. Call adopt() before. */
   isBlocked(slot: number): boolean {
-    return (this.#extras?.[slot]?.blockUs ?? 0) > 0;
+    return (this.#metadata?.[slot]?.blockUs ?? 0) > 0;
   }
 
   /** Blocks a key for `us` microseconds, unless its block lasts longer. */
   block(slot: number, us: number, now: number): void {
-    const extras = this.#extras?.[slot] ?? NO_EXTRAS;
-    if (now + us > extras.blockedUntil)
-      this.#setExtras(slot, { ...extras, blockedUntil: now + us, blockUs: us });
+    const metadata = this.#metadata?.[slot] ?? NO_METADATA;
+    if (now + us > metadata.blockedUntil)
+      this.#setMetadata(slot, { ...metadata, blockedUntil: now + us, blockUs: us });
   }
 
   unblock(slot: number): void {
-    this.#setExtras(slot, { ...(this.#extras?.[slot] ?? NO_EXTRAS), blockedUntil: 0, blockUs: 0 });
+    this.#setMetadata(slot, {
+      ...(this.#metadata?.[slot] ?? NO_METADATA),
+      blockedUntil: 0,
+      blockUs: 0,
+    });
   }
 
   /** Stores the choice of a charge. */
   choose(slot: number, choice: string): void {
-    const extras = this.#extras?.[slot] ?? NO_EXTRAS;
-    if (choice !== extras.choice && !this.isShared(slot))
-      this.#setExtras(slot, { ...extras, choice });
+    const metadata = this.#metadata?.[slot] ?? NO_METADATA;
+    if (choice !== metadata.choice && !this.isShared(slot))
+      this.#setMetadata(slot, { ...metadata, choice });
   }
 
-  #setExtras(slot: number, extras: KeyExtras | undefined): void {
-    const isAny = extras !== undefined && (extras.choice || extras.blockUs || extras.absentUntil);
-    const before = this.#extras?.[slot];
-    let stored = isAny ? extras : undefined;
+  #setMetadata(slot: number, metadata: KeyMetadata | undefined): void {
+    const isAny =
+      metadata !== undefined && (metadata.choice || metadata.blockUs || metadata.inactiveUntil);
+    const before = this.#metadata?.[slot];
+    let stored = isAny ? metadata : undefined;
     if (stored === before) return;
     if (before !== undefined && isChoiceOnly(before)) this.#shared.countChoice(before, -1);
     if (stored !== undefined && isChoiceOnly(stored)) stored = this.#shared.countChoice(stored, 1);
     this.#mix();
-    this.#extras ??= [];
-    this.#extras[slot] = stored;
+    this.#metadata ??= [];
+    this.#metadata[slot] = stored;
     this.weigh(slot);
   }
 
@@ -190,7 +195,7 @@ export class KeyTable {
     for (let index = 0; index < this.#stride; index += 1)
       numbers[at + index] = state.numbers[state.at + index]!;
     this.#setEntries(slot, state.entries);
-    this.#setExtras(slot, state.extras && extrasOf(state));
+    this.#setMetadata(slot, state.metadata && metadataOf(state));
   }
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
@@ -226,15 +231,15 @@ export class KeyTable {
     this.keys[slot] = undefined;
     if (this.mixed) this.#define(slot, this.#limits);
     this.#setEntries(slot, undefined);
-    this.#setExtras(slot, undefined);
+    this.#setMetadata(slot, undefined);
     this.#free.push(slot);
   }
 
   /** Counts the size of a slot's log and permits again, after units were taken. */
   weigh(slot: number): void {
-    if (this.#entries === undefined && this.#extras === undefined) return;
-    const extras = this.#extras?.[slot];
-    let bytes = extras === undefined || isChoiceOnly(extras) ? 0 : bytesOfExtras(extras);
+    if (this.#entries === undefined && this.#metadata === undefined) return;
+    const metadata = this.#metadata?.[slot];
+    let bytes = metadata === undefined || isChoiceOnly(metadata) ? 0 : bytesOfMetadata(metadata);
     for (const entries of this.#entries?.[slot] ?? []) bytes += entries?.bytes ?? 0;
     this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
     this.#entryBytes[slot] = bytes;
@@ -246,7 +251,7 @@ export class KeyTable {
       if (this.keys[slot] === undefined) continue;
       const key = this.wholeOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followClock(limit, state, step));
-      this.#setExtras(slot, key.extras && followClockExtras(extrasOf(key), step));
+      this.#setMetadata(slot, key.metadata && followClockMetadata(metadataOf(key), step));
     }
   }
 
@@ -280,7 +285,7 @@ export class KeyTable {
     this.#denied.clear();
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
-    this.#extras = undefined;
+    this.#metadata = undefined;
     this.#hand = 0;
     this.shrinks += 1;
     for (const { name, limits, state, denied } of copies) {
@@ -314,8 +319,8 @@ export class KeyTable {
   /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
   isLimited(slot: number, now: number): boolean {
     if (this.#denied.get(slot) === 1) return true;
-    const extras = this.#extras?.[slot];
-    if (extras !== undefined && isLimiting(extras, now)) return true;
+    const metadata = this.#metadata?.[slot];
+    if (metadata !== undefined && isLimiting(metadata, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
   }
 
@@ -324,8 +329,8 @@ export class KeyTable {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);
-    const { blockedUntil, absentUntil } = this.#extras?.[slot] ?? NO_EXTRAS;
-    return Math.max(longestReset(limits, state), blockedUntil - now, absentUntil - now);
+    const { blockedUntil, inactiveUntil } = this.#metadata?.[slot] ?? NO_METADATA;
+    return Math.max(longestReset(limits, state), blockedUntil - now, inactiveUntil - now);
   }
 
   #setEntries(slot: number, entries: KeyEntries | undefined): void {
@@ -351,6 +356,6 @@ export class KeyTable {
   }
 }
 
-function isChoiceOnly({ blockUs, absentUntil }: KeyExtras): boolean {
-  return blockUs === 0 && absentUntil === 0;
+function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
+  return blockUs === 0 && inactiveUntil === 0;
 }

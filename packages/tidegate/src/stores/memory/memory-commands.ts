@@ -2,9 +2,9 @@
 // reservations.lua: a differential test keeps them equal, so change both sides.
 
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
-import { extrasOf } from "../../algorithms/extras.ts";
 import { HELD_RETRY_US } from "../../algorithms/holds.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
+import { metadataOf } from "../../algorithms/metadata.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decisions/decision.ts";
 import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
@@ -103,7 +103,7 @@ export class MemoryCommands {
     const answer = this.keys.peek(part, 0, now);
     const { state, blockedUs } = answer;
     const limits = buildUsage(policy, this.keys.peek(part, 1, now), this.keys.holdsOf(part, now));
-    const chosen = policy.choice === "" ? extrasOf(state).choice : "";
+    const chosen = policy.choice === "" ? metadataOf(state).choice : "";
     const blockedUntil = blockedUs && now + blockedUs;
     const usage = { limits, blockedUntil, chosen, source: "local" } as const;
     return {

@@ -4,7 +4,6 @@
 import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
-import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
   changeHolds,
   type HoldChange,
@@ -21,6 +20,7 @@ import {
   type Returned,
   type releasePermit,
 } from "../../algorithms/key-state.ts";
+import { blockedFor, metadataOf } from "../../algorithms/metadata.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state.ts";
@@ -194,7 +194,7 @@ export class MemoryKeys {
     return part.policy.hasPermits ? this.#visitPermit(part, permit, findPermit, now) : undefined;
   }
 
-  /** Releases or extends a permit. If the key does not hold it, even under absent limits, nothing changes. */
+  /** Releases or extends a permit. If the key does not hold it, even under inactive limits, nothing changes. */
   changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
     const { policy, key } = part;
     const location = this.space.findAnywhere(policy, key);
@@ -207,7 +207,7 @@ export class MemoryKeys {
     const isHeld =
       state !== undefined &&
       (state.entries?.some(hasPermit) ||
-        extrasOf(state).absent.some(({ entries }) => hasPermit(entries?.[0])));
+        metadataOf(state).inactive.some(({ entries }) => hasPermit(entries?.[0])));
     const mayHold = isHeld || (policy.hasPermits && this.space.hasShared(policy, key));
     return mayHold && this.#visitPermit(part, permit, change, now) === true;
   }

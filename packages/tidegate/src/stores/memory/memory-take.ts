@@ -1,10 +1,10 @@
 // Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
 
 import { peek } from "../../algorithms/decide.ts";
-import { blockedFor } from "../../algorithms/extras.ts";
 import { latestStart } from "../../algorithms/holds.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
+import { blockedFor } from "../../algorithms/metadata.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";

@@ -6,7 +6,7 @@ import {
 } from "../../algorithms/calendar-window/arithmetic.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
-import { endOf, extrasOf, NO_EXTRAS, stateOfCount } from "../../algorithms/extras.ts";
+import { endOf, metadataOf, NO_METADATA, stateOfCount } from "../../algorithms/metadata.ts";
 import { mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
 import { MAX_RECORD_MS } from "../../policy/policy.ts";
 import type { ResetCommand } from "../../ports/store.ts";
@@ -52,12 +52,13 @@ function clearLimit(limit: CompiledLimit, state: State, previous = false): boole
 
 /** Reduces a state to its previous totals, and the choice under which `usage` reads them. Undefined if it has none. */
 function keepPrevious(limits: readonly CompiledLimit[], state: State): State | undefined {
-  const { choice, absent: all } = extrasOf(state);
-  const absent = all
+  const { choice, inactive: all } = metadataOf(state);
+  const inactive = all
     .map((count) => ({ ...count, numbers: count.numbers.slice(), entries: undefined }))
     .filter((count) => clearLimit(count.limit, stateOfCount(count, state.now)));
-  if (!mapLimits(limits, state, clearLimit).includes(true) && absent.length === 0) return undefined;
+  if (!mapLimits(limits, state, clearLimit).includes(true) && inactive.length === 0)
+    return undefined;
   peek(limits, state, 0);
-  const absentUntil = Math.max(0, ...absent.map(endOf));
-  return { ...state, extras: { ...NO_EXTRAS, choice, absent, absentUntil } };
+  const inactiveUntil = Math.max(0, ...inactive.map(endOf));
+  return { ...state, metadata: { ...NO_METADATA, choice, inactive, inactiveUntil } };
 }

@@ -1,7 +1,7 @@
 // Values that many keys of a table share: lists of limits, and choices. The size of each counts once.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { bytesOfExtras, type KeyExtras } from "../../algorithms/extras.ts";
+import { bytesOfMetadata, type KeyMetadata } from "../../algorithms/metadata.ts";
 
 /** Size of a limit in a list, in bytes, as measured. With own `limits`, each key may have its own list. */
 const LIMIT_BYTES = 400;
@@ -15,21 +15,21 @@ export class SharedValues {
   readonly #usage: MemoryUsage;
   /** Number of keys with each list of limits. */
   readonly #holders = new Map<readonly CompiledLimit[], number>();
-  readonly #choices = new Map<string, { readonly extras: KeyExtras; holders: number }>();
+  readonly #choices = new Map<string, { readonly metadata: KeyMetadata; holders: number }>();
 
   constructor(usage: MemoryUsage) {
     this.#usage = usage;
   }
 
   /** Keys whose only extra is the same choice share one object, whose size counts once. Returns that object. */
-  countChoice(extras: KeyExtras, change: 1 | -1): KeyExtras {
-    const shared = this.#choices.get(extras.choice) ?? { extras, holders: 0 };
+  countChoice(metadata: KeyMetadata, change: 1 | -1): KeyMetadata {
+    const shared = this.#choices.get(metadata.choice) ?? { metadata, holders: 0 };
     if (shared.holders === 0 || shared.holders + change === 0)
-      this.#usage.bytes += change * bytesOfExtras(extras);
+      this.#usage.bytes += change * bytesOfMetadata(metadata);
     shared.holders += change;
-    if (shared.holders === 0) this.#choices.delete(extras.choice);
-    else this.#choices.set(extras.choice, shared);
-    return shared.extras;
+    if (shared.holders === 0) this.#choices.delete(metadata.choice);
+    else this.#choices.set(metadata.choice, shared);
+    return shared.metadata;
   }
 
   /** The size of a list counts once, for as long as any slot has it. */

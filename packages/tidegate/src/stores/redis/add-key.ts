@@ -6,11 +6,11 @@ import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
 import {
   endOf,
-  extrasOf,
-  type KeyExtras,
+  type KeyMetadata,
   type LimitCount,
+  metadataOf,
   stateOfCount,
-} from "../../algorithms/extras.ts";
+} from "../../algorithms/metadata.ts";
 import { entriesOf, loggedUnitsOf } from "../../algorithms/sliding-log/arithmetic.ts";
 import type { State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
@@ -77,10 +77,10 @@ export async function addKey(
   source: CountSource,
   { name, limits, state }: AddedKey,
 ): Promise<AddOutcome> {
-  const extras = extrasOf(state);
-  const counts = [...countsOf(limits, state), ...extras.absent];
+  const metadata = metadataOf(state);
+  const counts = [...countsOf(limits, state), ...metadata.inactive];
   const ends = counts.filter(({ limit }) => isAddable(limit)).map(endOf);
-  const endUs = Math.max(extras.blockedUntil, extras.merged.until, ...ends);
+  const endUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...ends);
   const logs = counts.filter(isLog).map(({ id }) => `${name}:${id}`);
   const written = counts.map((count) => [
     count.id,
@@ -88,8 +88,8 @@ export async function addKey(
   ]);
   const nextMarker = JSON.stringify({
     counts: Object.fromEntries(written),
-    blockedUntil: extras.blockedUntil,
-    mergedUnits: extras.merged.units,
+    blockedUntil: metadata.blockedUntil,
+    mergedUnits: metadata.merged.units,
     version: source.version,
   } satisfies MovedCounts);
   const keys = [name, `${name}:from:${source.id}`, ...logs];
@@ -101,24 +101,24 @@ export async function addKey(
     if ((moved.version ?? -1) >= source.version) return "known";
     const [now] = reply;
     if (endUs <= now) return "unused";
-    const args = argumentsOfSum(reply, counts, extras, moved);
+    const args = argumentsOfSum(reply, counts, metadata, moved);
     if ((await run(SWAP, [...args, marker, nextMarker])) === 1) return "added";
   }
   throw new Error(`requests keep changing ${name}; stop the services for a moment`);
 }
 
 /**
- * The sum has the limits of the added key. Other counts in Redis become absent, so the next request converts the key as
+ * The sum has the limits of the added key. Other stored counts become inactive, so the next request converts the key as
  * after any change of limits.
  */
 function argumentsOfSum(
   [now, ttlMs, before, ...logs]: Reply,
   counts: readonly LimitCount[],
-  extras: KeyExtras,
+  metadata: KeyMetadata,
   moved: MovedCounts,
 ): string[] {
   const stored = readValue(fromHex(before));
-  const others = new Map([...stored.present, ...stored.absent]);
+  const others = new Map([...stored.present, ...stored.inactive]);
   const sums = counts.map((count) => {
     const numbers = Float64Array.from(others.get(count.id) ?? count.numbers.map(() => 0));
     const log = isLog(count) ? readLog(logs.shift()!) : undefined;
@@ -141,26 +141,28 @@ function argumentsOfSum(
     return sum;
   });
   const { blockedUntil, blockUs } =
-    extras.blockedUntil > Math.max(stored.blockedUntil, moved.blockedUntil ?? 0) ? extras : stored;
+    metadata.blockedUntil > Math.max(stored.blockedUntil, moved.blockedUntil ?? 0)
+      ? metadata
+      : stored;
   const merged = {
-    units: Math.max(0, extras.merged.units - (moved.mergedUnits ?? 0)) + stored.merged.units,
-    from: Math.max(extras.merged.from, stored.merged.from),
-    until: Math.max(extras.merged.until, stored.merged.until),
+    units: Math.max(0, metadata.merged.units - (moved.mergedUnits ?? 0)) + stored.merged.units,
+    from: Math.max(metadata.merged.from, stored.merged.from),
+    until: Math.max(metadata.merged.until, stored.merged.until),
   };
   const ends = sums.filter(({ limit }) => isAddable(limit)).map(endOf);
   const endUs = Math.max(now + 1_000 * ttlMs, blockedUntil, merged.until, ...ends);
   const byId = sums.map(({ id, numbers }) => [id, [...numbers]] as const);
-  const inForce = counts.length - extras.absent.length;
-  const absent = new Map([...others, ...byId.slice(inForce)]);
+  const inForce = counts.length - metadata.inactive.length;
+  const inactive = new Map([...others, ...byId.slice(inForce)]);
   const rules = encodeRules(counts.slice(0, inForce).map(({ limit }) => limit));
   const value = writeValue(rules, {
-    choice: before === "" ? escapeChoice(extras.choice) : stored.choice,
+    choice: before === "" ? escapeChoice(metadata.choice) : stored.choice,
     blockedUntil,
     blockUs,
     merged,
     present: new Map(byId.slice(0, inForce)),
-    absent,
-    absentUntil: absent.size > 0 ? endUs : merged.until,
+    inactive,
+    inactiveUntil: inactive.size > 0 ? endUs : merged.until,
     ledger: stored.ledger,
   });
   return [before, toHex(value), ...sums.filter(isLog).map(writeLog), expiryOf(endUs)];

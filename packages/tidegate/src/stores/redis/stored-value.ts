@@ -1,44 +1,44 @@
-// The value of a key in Redis, as lua/states.lua and lua/extras.lua read and write it. Strings here have one character
+// The value of a key in Redis, as lua/states.lua and lua/metadata.lua read and write it. Strings have one character
 // for each byte.
 
-import type { KeyExtras } from "../../algorithms/extras.ts";
+import type { KeyMetadata } from "../../algorithms/metadata.ts";
 
 /** The numbers of limits, by countIdOf(). */
 type Counts = ReadonlyMap<string, readonly number[]>;
 
-export interface StoredValue extends Omit<KeyExtras, "absent"> {
+export interface StoredValue extends Omit<KeyMetadata, "inactive"> {
   readonly present: Counts;
-  readonly absent: Counts;
+  readonly inactive: Counts;
   readonly ledger: string;
 }
 
 /** By the start of a rule. All other rules begin with their width. */
 const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
-const EXTRAS_BYTES = 33;
+const METADATA_BYTES = 33;
 const MERGED_BYTES = 24;
 
 export function readValue(value: string): StoredValue {
-  const hasExtras = value.startsWith("!");
-  const head = hasExtras ? unpackDoubles(value.slice(1, EXTRAS_BYTES)) : [];
-  const [blockedUntil = 0, blockUs = 0, absentUntil = 0, length = 0] = head;
-  const text = value.slice(EXTRAS_BYTES, EXTRAS_BYTES + length);
+  const hasMetadata = value.startsWith("!");
+  const head = hasMetadata ? unpackDoubles(value.slice(1, METADATA_BYTES)) : [];
+  const [blockedUntil = 0, blockUs = 0, inactiveUntil = 0, length = 0] = head;
+  const text = value.slice(METADATA_BYTES, METADATA_BYTES + length);
   const [units = 0, from = 0, until = 0] = unpackDoubles(text.slice(0, MERGED_BYTES));
-  const rest = value.slice(hasExtras ? EXTRAS_BYTES + length : 0);
+  const rest = value.slice(hasMetadata ? METADATA_BYTES + length : 0);
   const [chosen = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
   const [present, ledger] = readCounts(rest.slice(chosen.length));
-  const [absent] = readCounts(text.slice(MERGED_BYTES));
+  const [inactive] = readCounts(text.slice(MERGED_BYTES));
   const merged = { units, from, until };
-  return { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger };
+  return { choice, blockedUntil, blockUs, inactiveUntil, merged, present, inactive, ledger };
 }
 
 /** @param rules those of the present counts, by encodeRules(). */
 export function writeValue(rules: string, value: StoredValue): string {
-  const { choice, blockedUntil, blockUs, absentUntil, merged, present, absent, ledger } = value;
+  const { choice, blockedUntil, blockUs, inactiveUntil, merged, present, inactive, ledger } = value;
   const plain = `${choice && `${choice}@`}${rules}|${packDoubles([...present.values()].flat())}${ledger}`;
-  if (blockedUntil === 0 && absentUntil === 0) return plain;
-  const counts = `${[...absent.keys()].join(";")}|${packDoubles([...absent.values()].flat())}`;
+  if (blockedUntil === 0 && inactiveUntil === 0) return plain;
+  const counts = `${[...inactive.keys()].join(";")}|${packDoubles([...inactive.values()].flat())}`;
   const text = packDoubles([merged.units, merged.from, merged.until]) + counts;
-  return `!${packDoubles([blockedUntil, blockUs, absentUntil, text.length])}${text}${plain}`;
+  return `!${packDoubles([blockedUntil, blockUs, inactiveUntil, text.length])}${text}${plain}`;
 }
 
 /** Also returns the text after the counts. */

@@ -32,7 +32,7 @@ export type KeyRow = [
   numbers?: number[],
   unused?: number,
   entries?: SavedEntries,
-  extras?: SavedExtras,
+  metadata?: SavedMetadata,
 ];
 
 /** Many keys that have only numbers. This form is written and read several times as fast as a row for each. */
@@ -67,12 +67,12 @@ export type PieceRow = [kind: "e", piece: string | SavedPermit[]];
 /** The indexes of the pieces that make up a list, without `to`. */
 export type PieceRange = { readonly from: number; readonly to: number };
 
-export type SavedExtras = [
+export type SavedMetadata = [
   choice: string,
   block: [until: number, us: number],
   merged: [units: number, from: number, until: number],
-  absentUntil: number,
-  absent: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
+  inactiveUntil: number,
+  inactive: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
 ];
 
 /** Without `ledger`, it was removed. */

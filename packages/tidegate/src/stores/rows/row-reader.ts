@@ -3,7 +3,7 @@
 
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
-import type { KeyExtras } from "../../algorithms/extras.ts";
+import type { KeyMetadata } from "../../algorithms/metadata.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -20,7 +20,7 @@ import {
   type PlainKeysRow,
   type RecordRow,
   type SavedEntries,
-  type SavedExtras,
+  type SavedMetadata,
   type SavedPermit,
   splitRecordName,
   unpackLedgerEntries,
@@ -81,14 +81,14 @@ export class RowReader {
     }
   }
 
-  #key([, name, key, index, numbers, , entries, extras]: KeyRow, now: number): void {
+  #key([, name, key, index, numbers, , entries, metadata]: KeyRow, now: number): void {
     const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
     const before = this.#memory.keys.findAnywhere(policy, key);
     before?.table.remove(before.slot);
     if (numbers === undefined || !(this.#makeRoom(policy, key, now, !before) || before)) return;
     const state = briefState(policy.width, now, this.#entries(policy.limits, entries));
     state.numbers.set(numbers, state.at);
-    const whole = extras ? { ...state, extras: this.#extras(extras) } : state;
+    const whole = metadata ? { ...state, metadata: this.#metadata(metadata) } : state;
     this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole);
   }
 
@@ -172,15 +172,28 @@ export class RowReader {
     });
   }
 
-  #extras([choice, block, [units, from, until], absentUntil, counts]: SavedExtras): KeyExtras {
-    const absent = counts.map(([id, index, numbers, entries]) => ({
+  #metadata([
+    choice,
+    block,
+    [units, from, until],
+    inactiveUntil,
+    counts,
+  ]: SavedMetadata): KeyMetadata {
+    const inactive = counts.map(([id, index, numbers, entries]) => ({
       id,
       limit: this.#limits[index]![0]!,
       numbers: Float64Array.from(numbers),
       entries: this.#entries(this.#limits[index]!, entries),
     }));
     const [blockedUntil, blockUs] = block;
-    return { choice, blockedUntil, blockUs, absent, merged: { units, from, until }, absentUntil };
+    return {
+      choice,
+      blockedUntil,
+      blockUs,
+      inactive,
+      merged: { units, from, until },
+      inactiveUntil,
+    };
   }
 
   #ledger([, name, saved]: LedgerRow): void {

@@ -2,7 +2,7 @@
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/entry-log.ts";
-import { extrasOf, type KeyExtras } from "../../algorithms/extras.ts";
+import { type KeyMetadata, metadataOf } from "../../algorithms/metadata.ts";
 import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -24,7 +24,7 @@ import {
   packLedgerEntries,
   packNumbers,
   type SavedEntries,
-  type SavedExtras,
+  type SavedMetadata,
   type SavedPart,
   type SavedPermit,
   type SavedRow,
@@ -121,7 +121,7 @@ export class RowWriter {
       const key = table.keys[slot];
       if (key === undefined) continue;
       const state = table.wholeOf(slot, 0);
-      if (state.entries || state.extras) {
+      if (state.entries || state.metadata) {
         this.#key(policy, key, { table, slot });
         continue;
       }
@@ -144,8 +144,8 @@ export class RowWriter {
     const numbers: number[] = [];
     pushNumbers(numbers, limits, state);
     const row: KeyRow = ["k", policy, key, this.#internLimits(limits), numbers];
-    if (state.entries || state.extras) row.push(0, this.#entries(state.entries));
-    if (state.extras) row[7] = this.#extras(extrasOf(state));
+    if (state.entries || state.metadata) row.push(0, this.#entries(state.entries));
+    if (state.metadata) row[7] = this.#metadata(metadataOf(state));
     this.#add(row);
   }
 
@@ -225,14 +225,21 @@ export class RowWriter {
     });
   }
 
-  #extras({ choice, blockedUntil, blockUs, merged, absentUntil, absent }: KeyExtras): SavedExtras {
-    this.#weight += 1 + 4 * absent.length;
+  #metadata({
+    choice,
+    blockedUntil,
+    blockUs,
+    merged,
+    inactiveUntil,
+    inactive,
+  }: KeyMetadata): SavedMetadata {
+    this.#weight += 1 + 4 * inactive.length;
     return [
       choice,
       [blockedUntil, blockUs],
       [merged.units, merged.from, merged.until],
-      absentUntil,
-      absent.map(({ id, limit, numbers, entries }) => {
+      inactiveUntil,
+      inactive.map(({ id, limit, numbers, entries }) => {
         return [id, this.#internLimits([limit]), [...numbers], this.#entries(entries)];
       }),
     ];

@@ -4,7 +4,7 @@
 import { carryOver, sameRules } from "../../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
-import { extrasOf, type KeyExtras } from "../../../algorithms/extras.ts";
+import { type KeyMetadata, metadataOf } from "../../../algorithms/metadata.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "../../../algorithms/state.ts";
 import { createHinted, type Decision } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
@@ -33,7 +33,7 @@ export interface KeyCount {
   /** The key's state begins at `numbers[at]`. */
   readonly numbers: Float64Array;
   readonly at: number;
-  readonly extras?: KeyExtras | undefined;
+  readonly metadata?: KeyMetadata | undefined;
 }
 
 export type CountingStore = ReturnType<typeof countingStore>;
@@ -129,22 +129,22 @@ function createTransferMethods(memory: InMemory) {
         return undefined;
       const limits = location.table.limitsOf(location.slot);
       const state = location.table.wholeOf(location.slot, now);
-      return { limits, numbers: state.numbers, at: state.at, extras: extrasOf(state) };
+      return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
     },
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
     setCount(policy: string, key: string, count: KeyCount, now: number): void {
       keys.remove(policyOf(policy), key);
       const state = stateOfCount(count, now);
       peek(count.limits, state, 0);
-      if (longestReset(count.limits, state) === 0 && extrasOf(state).absentUntil <= now) return;
+      if (longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now) return;
       const { table, slot } = keys.add(policyOf(policy, count.limits), key, state);
       if (table.isShared(slot)) raiseTo(count.limits, table.stateOf(slot, now), count);
     },
   };
 }
 
-export function stateOfCount({ numbers, at, extras }: KeyCount, now: number): State {
-  return { numbers, at, now, entries: undefined, index: 0, extras };
+export function stateOfCount({ numbers, at, metadata }: KeyCount, now: number): State {
+  return { numbers, at, now, entries: undefined, index: 0, metadata };
 }
 
 /**

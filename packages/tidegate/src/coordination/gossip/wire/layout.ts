@@ -20,7 +20,7 @@ export const DELTA_MARKS = { end: 0, delta: 1, truncated: 2 } as const;
 export const STATE_MARKS = { end: 0, state: 1 } as const;
 
 /** The byte before the count of a state. */
-export const COUNT_FORMS = { unused: 0, plain: 1, withExtras: 2 } as const;
+export const COUNT_FORMS = { unused: 0, plain: 1, withMetadata: 2 } as const;
 
 /** Ends the list of registers. It replaces the step to the next version, which is never 0. */
 export const END_OF_REGISTERS = 0;

@@ -3,9 +3,9 @@
 
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
 import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
-import { NO_EXTRAS } from "../../../algorithms/extras.ts";
 import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { NO_METADATA } from "../../../algorithms/metadata.ts";
 import { createState, mapLimits, widthOf } from "../../../algorithms/state.ts";
 import { isInRange, MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
@@ -88,18 +88,18 @@ function writeState(
     writeTotal(writer, register);
     writer.boolean(register.hasReset);
   }
-  const extras = count?.extras?.absentUntil ? count.extras : undefined;
-  const form = extras === undefined ? COUNT_FORMS.plain : COUNT_FORMS.withExtras;
+  const metadata = count?.metadata?.inactiveUntil ? count.metadata : undefined;
+  const form = metadata === undefined ? COUNT_FORMS.plain : COUNT_FORMS.withMetadata;
   writer.byte(count === undefined ? COUNT_FORMS.unused : form);
   if (count !== undefined) writeCount(writer, count);
-  if (extras === undefined) return;
-  const { absent, merged, absentUntil } = extras;
-  writer.number(absent.length);
-  for (const { id, limit, numbers } of absent) {
+  if (metadata === undefined) return;
+  const { inactive, merged, inactiveUntil } = metadata;
+  writer.number(inactive.length);
+  for (const { id, limit, numbers } of inactive) {
     writer.repeatedString(id);
     writeCount(writer, { limits: [limit], numbers, at: 0 });
   }
-  for (const number of [merged.units, merged.from, merged.until, absentUntil])
+  for (const number of [merged.units, merged.from, merged.until, inactiveUntil])
     writeWhole(writer, number);
 }
 
@@ -159,15 +159,15 @@ function readState(reader: ByteReader): KeyState {
   }
   const form = reader.byte();
   const count = form === COUNT_FORMS.unused ? undefined : readCount(reader);
-  if (form !== COUNT_FORMS.withExtras) return { policy, key, unpublished, registers, count };
-  const absent = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
+  if (form !== COUNT_FORMS.withMetadata) return { policy, key, unpublished, registers, count };
+  const inactive = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
     const id = reader.repeatedString(MAX_LIMITS_TEXT);
     const { limits, numbers } = readCount(reader);
     return { id, limit: limits[0]!, numbers, entries: undefined };
   });
   const merged = { units: reader.number(), from: reader.number(), until: reader.number() };
-  const extras = { ...NO_EXTRAS, absent, merged, absentUntil: reader.number() };
-  return { policy, key, unpublished, registers, count: { ...count!, extras } };
+  const metadata = { ...NO_METADATA, inactive, merged, inactiveUntil: reader.number() };
+  return { policy, key, unpublished, registers, count: { ...count!, metadata } };
 }
 
 /** Caches parsed limits, so that keys with equal limits share one array and their table stores it only once. */

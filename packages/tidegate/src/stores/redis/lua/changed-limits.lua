@@ -1,10 +1,10 @@
 -- Converts the state of a key to other limits. Twin of algorithms/changed-limits.ts, which has the rule.
 
-local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadAbsent, levelOf,
+local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadInactive, levelOf,
   setLevel, newestWindow, fillWindow, entriesOf, fillLog = ...
 
--- Maximum number of absent counts of a key. Further ones are merged.
-local MAX_ABSENT = 16
+-- Maximum number of inactive counts of a key. Further ones are merged.
+local MAX_INACTIVE = 16
 
 -- Returns the instant from which a count is as if never used. The kinds of later versions are dropped.
 local function endOf(count)
@@ -119,20 +119,20 @@ local function claimCount(counts, previous, limit)
   return fullest
 end
 
--- Sets the absent counts. Of too many, it merges those that expire first, and permits last.
-local function setAbsent(extras, absent, merged)
+-- Sets the inactive counts. Of too many, it merges those that expire first, and permits last.
+local function setInactive(metadata, inactive, merged)
   local function rankOf(count) return count.limit.kind == 'cc' and LARGEST or endOf(count) end
-  while #absent > MAX_ABSENT do
+  while #inactive > MAX_INACTIVE do
     local first = 1
-    for i = 2, #absent do
-      if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
+    for i = 2, #inactive do
+      if rankOf(inactive[i]) < rankOf(inactive[first]) then first = i end
     end
-    local count = table.remove(absent, first)
+    local count = table.remove(inactive, first)
     local from = count.limit.kind == 'tb' and now or endOf(count)
     merged = { max(mergedUnits(merged), usedOf(count)), max(merged[2], from), max(merged[3], endOf(count)) }
   end
-  extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
-  for _, count in ipairs(absent) do extras.absentUntil = max(extras.absentUntil, endOf(count)) end
+  metadata.inactive, metadata.merged, metadata.inactiveUntil = inactive, merged, merged[3]
+  for _, count in ipairs(inactive) do metadata.inactiveUntil = max(metadata.inactiveUntil, endOf(count)) end
 end
 
 -- Converts the value of a state, whose rules begin at `position`, and returns its numbers and the position after them;
@@ -142,8 +142,8 @@ local function carryOver(state, position)
   if not counts or #counts == 0 then return nil end
   nameLimits(state.policy)
   local s, kept = {}, keptCounts(counts, state.limits)
-  local absent, merged = loadAbsent(state)
-  for _, count in ipairs(absent) do counts[#counts + 1] = count end
+  local inactive, merged = loadInactive(state)
+  for _, count in ipairs(inactive) do counts[#counts + 1] = count end
   for i, limit in ipairs(state.limits) do
     local kind, at, count = state.policy.kinds[i], #s + 1, claimCount(counts, kept[i], limit)
     for n = 1, kind.width do s[at + n - 1] = 0 end
@@ -155,11 +155,11 @@ local function carryOver(state, position)
       kind.take(limit, s, at, min(mergedUnits(merged), limit.capacity))
     end
   end
-  absent = {}
+  inactive = {}
   for _, count in ipairs(counts) do
-    if not count.isClaimed and endOf(count) > now then absent[#absent + 1] = count end
+    if not count.isClaimed and endOf(count) > now then inactive[#inactive + 1] = count end
   end
-  setAbsent(state.extras, absent, merged)
+  setInactive(state.metadata, inactive, merged)
   return s, after
 end
 

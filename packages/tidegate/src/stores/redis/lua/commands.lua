@@ -11,7 +11,7 @@ local WITH_CHOICE = true
 
 -- Appends the reply prefix for an answer, if it needs one; see main.lua.
 local function pushReplyPrefix(state, held, withChoice)
-  local chosen = withChoice and state.policy.choice == '' and state.extras.choice or ''
+  local chosen = withChoice and state.policy.choice == '' and state.metadata.choice or ''
   if chosen == '' and held == 0 and blockedFor(state) == 0 then return end
   push(string.format('!%.0f %.0f ', blockedFor(state), held) .. chosen)
 end

@@ -11,7 +11,7 @@ local STORE_CHOICE = true
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
 local function peek(state, cost, isWaiter)
-  local longest, waits, policy = state.extras.isShared and 0 or blockedFor(state), nil, state.policy
+  local longest, waits, policy = state.metadata.isShared and 0 or blockedFor(state), nil, state.policy
   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -47,7 +47,7 @@ local function takeFrom(state, cost, permit, taken)
     if taken then taken[i] = units end
   end
   -- Without a permit, concurrency limits give nothing.
-  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then choose(state) end
+  if state.metadata ~= policy.metadata and cost > 0 and (permit or policy.hasCounts) then choose(state) end
 end
 
 local function charge(state, units, storesChoice)

@@ -1,6 +1,6 @@
 -- Reads the policies of a call, as the second stage needs them.
 
-local find, sub, given, kindOf, NO_EXTRAS = ...
+local find, sub, given, kindOf, NO_METADATA = ...
 
 -- By position in KEYS: the policy of each key.
 local policyOf = { nil }
@@ -14,7 +14,8 @@ local function readPolicy(from)
   local choice, rules = chosen > 0 and sub(header, 1, chosen - 1) or '', sub(header, chosen + 1, -2)
   local policy = {
     header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks,
-    extras = choice == '' and NO_EXTRAS or { choice = choice, blockedUntil = 0, absentUntil = 0, isShared = true },
+    metadata = choice == '' and NO_METADATA
+      or { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true },
     shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '',
   }
   local i = 0

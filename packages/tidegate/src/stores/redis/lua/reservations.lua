@@ -1,8 +1,8 @@
 -- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
 
-local now, list, kindOf, loadAbsent, parseLayout, carryReceipt, policyOf, states, stateOf, peekState, TAKEN, HAS_PERMIT,
-  charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, readReceipt, answerStanding, HAS_HOLD,
-  changeHold, unpackNumbers, values = ...
+local now, list, kindOf, loadInactive, parseLayout, carryReceipt, policyOf, states, stateOf, peekState, TAKEN,
+  HAS_PERMIT, charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, readReceipt, answerStanding,
+  HAS_HOLD, changeHold, unpackNumbers, values = ...
 
 -- For `isExtended` of eachReserved().
 local EXTEND_HOLDS = true
@@ -55,7 +55,7 @@ end
 -- Like onPermit(), but also for the limits that are not in force. Returns whether any limit held the permit.
 local function onAnyPermit(state, action, permit)
   local isHeld = state.policy.hasPermits and onPermit(state, action, permit) ~= nil
-  for _, count in ipairs(state.extras.absentUntil > now and loadAbsent(state) or {}) do
+  for _, count in ipairs(state.metadata.inactiveUntil > now and loadInactive(state) or {}) do
     -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
     local isDone, units = pcall(function()
       if count.limit.kind ~= 'cc' then return nil end
@@ -70,7 +70,7 @@ end
 
 -- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
 local function isCurrent(state)
-  if state.extras ~= state.policy.extras then return false end
+  if state.metadata ~= state.policy.metadata then return false end
   local limits, s, ats = state.policy.limits, state.s, state.policy.ats
   for i = 1, #limits do
     local limit, at = limits[i], ats[i]
@@ -82,7 +82,7 @@ end
 -- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
 local function release(position, permit)
   local state = peekState(position)
-  if not state.policy.hasPermits and state.extras.isShared then return false end
+  if not state.policy.hasPermits and state.metadata.isShared then return false end
   if state.policy.hasPermits and isCurrent(state) then
     -- Without the search before it, a permit and its release take a fifth less time.
     if not onPermit(state, 'release', permit) then return false end

@@ -1,6 +1,6 @@
 -- Clears one limit of a key, or all of them. Twin of memory/reset-key.ts.
 
-local now, max, call, list, values, kindOf, drop, loadAbsent, openLedger, states, stateOf, answerStanding = ...
+local now, max, call, list, values, kindOf, drop, loadInactive, openLedger, states, stateOf, answerStanding = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -19,15 +19,18 @@ end
 
 -- Gives an empty state the previous totals of `old`, and the choice under which usage reads them.
 local function keepPrevious(old, state)
-  local absent, hasTotal = loadAbsent(state), false
-  for _, count in ipairs((loadAbsent(old))) do
+  local inactive, hasTotal = loadInactive(state), false
+  for _, count in ipairs((loadInactive(old))) do
     local ends = count.limit.keepsPrevious and clearLimit(count.limit, count.s, 1)
-    if ends then absent[#absent + 1], state.extras.absentUntil = count, max(state.extras.absentUntil, ends) end
+    if ends then
+      inactive[#inactive + 1] = count
+      state.metadata.inactiveUntil = max(state.metadata.inactiveUntil, ends)
+    end
   end
   for n, limit in ipairs(old.limits) do
     if clearLimit(limit, old.s, old.policy.ats[n]) then hasTotal = true end
   end
-  if hasTotal or absent[1] then state.s, state.extras.choice = old.s, old.extras.choice end
+  if hasTotal or inactive[1] then state.s, state.metadata.choice = old.s, old.metadata.choice end
 end
 
 local function reset(i, _, only, previous)

@@ -1,8 +1,8 @@
 -- Reads and writes the states of keys, of any limits and values. A state has its `policy`, `key` and `limits`; in `s`
 -- the numbers of all limits, those of limit i from policy.ats[i] on; its `value` in Redis, if there is any; an instant
--- `before` that its expiry covers, or 0; its `extras`; and its `ledger`, if it has one.
+-- `before` that its expiry covers, or 0; its `metadata`; and its `ledger`, if it has one.
 
-local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_EXTRAS, readExtras, buildHead,
+local pack, find, sub, call, now, values, write, policyOf, readNumbers, drop, NO_METADATA, readMetadata, buildHead,
   carryOver, ENTRY_SIZE, loadLedger, refundsText, reply = ...
 
 -- By position in KEYS: the state of each key once a command may have changed it, and its state for peeks.
@@ -18,9 +18,9 @@ local function unusedFrom(policy, s)
   return latest
 end
 
--- Reads a value with extras, or of other rules, into its state. Returns nil if it is malformed.
+-- Reads a value with metadata, or of other rules, into its state. Returns nil if it is malformed.
 local function readUnusual(state)
-  local policy, value, position = state.policy, state.value, readExtras(state)
+  local policy, value, position = state.policy, state.value, readMetadata(state)
   if not position then return nil end
   local offset = position + #policy.rules + 1
   local after = offset + 8 * policy.width
@@ -51,7 +51,7 @@ local function readState(position, isPeek)
   local s = isUsual and readNumbers(policy.width, value, #policy.header + 1, policy.format)
   local state = {
     policy = policy, key = key, limits = limits, s = s, value = value, before = s and unusedFrom(policy, s) or 0,
-    extras = s and policy.extras or NO_EXTRAS, ledger = nil,
+    metadata = s and policy.metadata or NO_METADATA, ledger = nil,
   }
   if s then
     local ends = #value > policy.length and loadLedger(state, policy.length + 1) or 0
@@ -60,7 +60,7 @@ local function readState(position, isPeek)
   end
   if value and readUnusual(state) then return state end
   if value then reply.hasSkipped = true end
-  state.s, state.extras = {}, NO_EXTRAS
+  state.s, state.metadata = {}, NO_METADATA
   for i = 1, policy.width do state.s[i] = 0 end
   for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
     if limits[i].entries then drop(limits[i].entries) end
@@ -88,7 +88,7 @@ end
 local function writeState(state)
   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', unusedFrom(policy, s)
-  if state.extras ~= policy.extras then head, ends = buildHead(state) end
+  if state.metadata ~= policy.metadata then head, ends = buildHead(state) end
   if ledger and now < ledger.ends then
     local entries, refunds = ledger.entries, ledger.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, policy) end

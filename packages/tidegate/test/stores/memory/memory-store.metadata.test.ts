@@ -1,4 +1,4 @@
-// Blocks and absent counts in a memory store that sweeps and evicts.
+// Blocks and inactive counts in a memory store that sweeps and evicts.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -26,25 +26,25 @@ function createStore(keys: number) {
   return { clock, store, block };
 }
 
-test("a flood of keys evicts no block and no exhausted absent limit; the sweep frees them later", () => {
+test("a flood of keys evicts no block and no exhausted inactive limit; the sweep frees them later", () => {
   const { clock, store, block } = createStore(100);
   block("blocked");
-  store.check({ policy: windowOf(1), key: "absent", cost: 1 });
-  store.check({ policy: fast, key: "absent", cost: 1 });
+  store.check({ policy: windowOf(1), key: "inactive", cost: 1 });
+  store.check({ policy: fast, key: "inactive", cost: 1 });
   clock.advanceMs(1_000);
   // The new keys reset later, so only their protection keeps the two.
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 9, refill: "1/30d" })] });
   for (let index = 0; index < 5_000; index += 1)
     store.check({ policy: slow, key: `k${index}`, cost: 1 });
   assert.equal(store.peek({ policy: fast, key: "blocked", cost: 1 }).limitName, "blocked");
-  assert.equal(store.peek({ policy: windowOf(1), key: "absent", cost: 1 }).allowed, false);
+  assert.equal(store.peek({ policy: windowOf(1), key: "inactive", cost: 1 }).allowed, false);
   clock.advanceMs(31 * 86_400_000);
   for (let index = 0; index < 5_000; index += 1)
     store.check({ policy: fast, key: "busy", cost: 1 });
   assert.equal(store.size, 1);
 });
 
-test("absent counts take room from other keys, up to a bound", () => {
+test("inactive counts take room from other keys, up to a bound", () => {
   const { store } = createStore(1_000);
   for (let index = 0; index < 2_000; index += 1)
     store.check({ policy: fast, key: `k${index}`, cost: 1 });
@@ -64,7 +64,7 @@ test("a block is not done if memory is full of limited keys", () => {
   assert.equal(block("new").done, false);
 });
 
-test("a block and an absent bucket keep their time if the wall clock is changed", () => {
+test("a block and an inactive bucket keep their time if the wall clock is changed", () => {
   let wallUs = Date.UTC(2026, 0, 1) * 1_000;
   const store = new InMemory({ clock: { now: () => wallUs, steady: () => 0 } });
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
