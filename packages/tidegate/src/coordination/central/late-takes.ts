@@ -1,7 +1,10 @@
 // Ends reservations that the store may have granted after their caller got another answer. Nobody else could: the
 // caller believes that they hold nothing.
 
+import type { Decision } from "../../decisions/decision.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { HeldCommand, TakeCommand } from "../../ports/store.ts";
+import { type InternalTelemetry, reportCrossed } from "../../ports/telemetry.ts";
 import { BACKGROUND, type Timer } from "../../ports/timer.ts";
 
 const PAUSE_MS = 1_000;
@@ -63,4 +66,10 @@ function holdsFreshPermit({ isOnce, permit, parts }: TakeCommand): boolean {
 function buildSettlement({ parts, record, permit }: TakeCommand, used: 0 | undefined): HeldCommand {
   const id = record?.id ?? permit!;
   return { kind: "settle", parts: parts.map((part) => ({ ...part, used })), id };
+}
+
+/** Reports units that the store took after the timeout. */
+export function reportLate(telemetry: InternalTelemetry | undefined, decision: Decision): void {
+  reportCrossed(telemetry, decision);
+  telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
 }

@@ -6,7 +6,7 @@ import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Thenable } from "../../ports/awaitable.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
-import type { Command, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Command, Operation, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { identifyRequest, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
@@ -27,6 +27,31 @@ export interface PendingCheck extends Answered, Thenable<Decision> {
   /** Both are set by `then`. */
   resolve: ((decision: Decision) => void) | undefined;
   reject: ((error: unknown) => void) | undefined;
+}
+
+export function createPendingCheck(operation: Operation, cost: number): PendingCheck {
+  const isPeek = operation === "peek";
+  return {
+    command: undefined,
+    answer: undefined,
+    resolve: undefined,
+    reject: undefined,
+    cost,
+    isPeek,
+    then,
+  };
+}
+
+/** A full batch leaves at once, so the result may be there already. */
+function then(
+  this: PendingCheck,
+  resolve: (decision: Decision) => void,
+  reject: (error: unknown) => void,
+) {
+  this.resolve = resolve;
+  this.reject = reject;
+  if ("error" in this) reject(this.error);
+  else if (this.answer !== undefined) resolve(this.answer as Decision);
 }
 
 export interface PendingCommand extends Answered {
