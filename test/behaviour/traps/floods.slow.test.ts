@@ -28,7 +28,7 @@ const NODE_OPTIONS = [
 const CHECK = { policy: "api", key: "k" };
 const headers = { authorization: "Bearer good" };
 
-// Anonymous clients may do more than strangers, so they test the budget harder.
+// Anonymous clients may do more than unauthenticated ones, so they test the budget harder.
 test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
   skip: onlyLong,
 }, async (t) => {

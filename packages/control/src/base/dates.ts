@@ -17,12 +17,3 @@ export function toLocal(time: string): string {
 export function toMs(time: string | number): number {
   return typeof time === "number" ? time : Date.parse(time.trim());
 }
-
-let latest = { second: 0, text: "" };
-
-/** Returns the current time for the header Date. */
-export function httpDate(): string {
-  const second = Math.floor(Date.now() / 1_000);
-  if (second !== latest.second) latest = { second, text: new Date(1_000 * second).toUTCString() };
-  return latest.text;
-}

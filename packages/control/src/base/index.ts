@@ -1,6 +1,6 @@
 // The entry point "tidegate-control/base": timers, dates and other small parts, which load nothing else.
 
-export { httpDate, toIso, toLocal, toMs } from "./dates.ts";
+export { toIso, toLocal, toMs } from "./dates.ts";
 export type { Logger } from "./logger.ts";
 export { NotStoredError } from "./not-stored.ts";
 export { PlainHistogram } from "./plain-histogram.ts";

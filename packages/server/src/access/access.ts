@@ -6,7 +6,7 @@ import type { Limiter } from "tidegate";
 import { show } from "tidegate/internal/options";
 import type { Logger } from "tidegate-control/base";
 import { ProblemError } from "../base/problem.ts";
-import { RANK } from "../net/account.ts";
+import { RANK } from "../net/connection.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
@@ -114,7 +114,7 @@ export class Access {
   }
 
   /** Returns whether the calls of a connection are accepted without a token. */
-  allows(socket: Socket): boolean {
+  needsNoToken(socket: Socket): boolean {
     const { allowsAnonymous, certificates } = this.#callers;
     const names = certificateNames(socket);
     if (names === undefined) return allowsAnonymous && !this.#needsCertificate;

@@ -100,14 +100,6 @@ export const CHECK_NOW = call(CALLS.check.permission, checkRequest, (limiter, in
   input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
 );
 
-/** A check that returns a promise only if memory cannot decide. */
-export const CHECK_SOON = call(
-  CALLS.check.permission,
-  checkRequest,
-  (limiter, input, caller) =>
-    CHECK_NOW.run(limiter, input, caller) ?? CALLS.check.run(limiter, input, caller),
-);
-
 /** The reservation of a middleware: it waits up to 50 ms for a permit. */
 export const RESERVE_SOON = call(
   CALLS.reserve.permission,

@@ -5,32 +5,32 @@ import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import { getHeapStatistics } from "node:v8";
 import type { Timers } from "tidegate-control/base";
-import { Account, type Ledger, type PortRules, RANK } from "./account.ts";
+import { type Budget, Connection, type PortRules, RANK } from "./connection.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
 const BASE_BYTES = { plain: 12_288, tls: 65_536, handshake: 131_072 };
 /** File descriptors are limited too, so a connection counts as at least this part of the budget. */
 const MAX_CONNECTIONS = 16_000;
-/** Strangers may always use this part of the budget, so that a new caller gets the time to authenticate. */
-const STRANGERS_SHARE = 1 / 4;
+/** Unauthenticated connections may always use this part of the budget, so that a new caller can authenticate. */
+const UNAUTHENTICATED_SHARE = 1 / 4;
 /** Idle time adds to the weight of a connection, up to this limit. */
 const MAX_IDLE_MS = 30_000;
 /** Memory that the last input of a connection may have taken before its cut. */
-const UNBOOKED_BYTES = 262_144;
+const UNMEASURED_BYTES = 262_144;
 const TICK_MS = 1_000;
 
-export class ConnectionBudget implements Ledger {
+export class ConnectionBudget implements Budget {
   /** The time of the last tick. */
   nowMs: number;
-  /** Counts the connections that were cut for their memory or their work. */
+  /** Counts the connections that were cut for their memory or their cost. */
   shedCounts = { connections: 0 };
   readonly stop: () => void;
   readonly #maxBytes: number;
-  readonly #accounts = new Map<Socket, Account>();
+  readonly #connections = new Map<Socket, Connection>();
   /** Oldest first. */
-  readonly #strangers = new Set<Account>();
+  readonly #unauthenticated = new Set<Connection>();
   #bytes = 0;
-  #strangersBytes = 0;
+  #unauthenticatedBytes = 0;
   #closingBytes = 0;
 
   constructor(
@@ -41,7 +41,7 @@ export class ConnectionBudget implements Ledger {
     this.nowMs = timers.now();
     this.stop = timers.every(TICK_MS, () => {
       this.nowMs = timers.now();
-      for (const account of this.#accounts.values()) account.tick();
+      for (const connection of this.#connections.values()) connection.tick();
     });
   }
 
@@ -49,25 +49,25 @@ export class ConnectionBudget implements Ledger {
     return this.#closingBytes > this.#maxBytes / 2;
   }
 
-  /** Opens an account for each connection of a server. `accept` receives it, with TLS after the handshake. */
-  watch(server: Server, rules: PortRules, accept: (account: Account) => void): void {
+  /** Puts each connection of a server under the budget. `accept` receives it, with TLS after the handshake. */
+  watch(server: Server, rules: PortRules, accept: (connection: Connection) => void): void {
     const connect = (socket: Socket, baseBytes: number) => {
-      const account = this.#open(socket, rules, baseBytes);
-      accept(account);
-      account.update();
+      const connection = this.#open(socket, rules, baseBytes);
+      accept(connection);
+      connection.measureMemory();
     };
     if (!(server instanceof TlsServer)) {
       server.on("connection", (socket) => connect(socket, BASE_BYTES.plain));
       return;
     }
     // A TLS socket has no public link to its TCP socket, but it has the same addresses.
-    const handshakes = new Map<string, Account>();
+    const handshakes = new Map<string, Connection>();
     server.on("connection", (socket: Socket) => {
       const name = nameOf(socket);
-      const account = this.#open(socket, { allows: () => false }, BASE_BYTES.handshake);
-      handshakes.set(name, account);
-      socket.on("close", () => handshakes.get(name) === account && handshakes.delete(name));
-      account.update();
+      const connection = this.#open(socket, { needsNoToken: () => false }, BASE_BYTES.handshake);
+      handshakes.set(name, connection);
+      socket.on("close", () => handshakes.get(name) === connection && handshakes.delete(name));
+      connection.measureMemory();
     });
     server.on("secureConnection", (socket) => {
       const handshake = handshakes.get(nameOf(socket));
@@ -87,64 +87,66 @@ export class ConnectionBudget implements Ledger {
 
   /** Records that the client of a connection has authenticated, or needs no credentials. */
   trust(socket: Socket, rank: number): void {
-    const account = this.#accounts.get(socket);
-    if (account === undefined || account.rank >= rank) return;
-    if (this.#strangers.delete(account)) this.#strangersBytes -= account.bytes;
-    account.rank = rank;
+    const connection = this.#connections.get(socket);
+    if (connection === undefined || connection.rank >= rank) return;
+    if (this.#unauthenticated.delete(connection)) this.#unauthenticatedBytes -= connection.bytes;
+    connection.rank = rank;
   }
 
-  book(account: Account, bytes: number): void {
-    if (!this.#accounts.has(account.socket)) return;
-    this.#set(account, Math.max(bytes, Math.floor(this.#maxBytes / MAX_CONNECTIONS)));
+  report(connection: Connection, bytes: number): void {
+    if (!this.#connections.has(connection.socket)) return;
+    this.#set(connection, Math.max(bytes, Math.floor(this.#maxBytes / MAX_CONNECTIONS)));
     while (this.#bytes > this.#maxBytes) this.cut(this.#leastDeserving());
   }
 
-  cut(account: Account): void {
-    const bytes = account.bytes + UNBOOKED_BYTES;
-    if (!this.#close(account)) return;
+  cut(connection: Connection): void {
+    const bytes = connection.bytes + UNMEASURED_BYTES;
+    if (!this.#close(connection)) return;
     this.#closingBytes += bytes;
-    account.socket.on("close", () => {
+    connection.socket.on("close", () => {
       this.#closingBytes -= bytes;
     });
     this.shedCounts.connections += 1;
-    account.socket.destroy();
-    // Later, because the tenant itself may have caused the cut.
-    Promise.resolve().then(() => account.tenant?.release?.());
+    connection.socket.destroy();
+    // Later, because the protocol itself may have caused the cut.
+    Promise.resolve().then(() => connection.protocol?.release?.());
   }
 
-  #open(socket: Socket, rules: PortRules, baseBytes: number): Account {
-    const account = new Account(socket, this, rules, baseBytes);
-    this.#accounts.set(socket, account);
-    this.#strangers.add(account);
-    socket.on("close", () => this.#close(account));
-    return account;
+  #open(socket: Socket, rules: PortRules, baseBytes: number): Connection {
+    const connection = new Connection(socket, this, rules, baseBytes);
+    this.#connections.set(socket, connection);
+    this.#unauthenticated.add(connection);
+    socket.on("close", () => this.#close(connection));
+    return connection;
   }
 
-  /** Returns false if the account is closed already. */
-  #close(account: Account): boolean {
-    this.#set(account, 0);
-    this.#strangers.delete(account);
-    return this.#accounts.delete(account.socket);
+  /** Returns false if the connection is closed already. */
+  #close(connection: Connection): boolean {
+    this.#set(connection, 0);
+    this.#unauthenticated.delete(connection);
+    return this.#connections.delete(connection.socket);
   }
 
-  #set(account: Account, bytes: number): void {
-    this.#bytes += bytes - account.bytes;
-    if (account.rank === RANK.stranger) this.#strangersBytes += bytes - account.bytes;
-    account.bytes = bytes;
+  #set(connection: Connection, bytes: number): void {
+    this.#bytes += bytes - connection.bytes;
+    if (connection.rank === RANK.unauthenticated)
+      this.#unauthenticatedBytes += bytes - connection.bytes;
+    connection.bytes = bytes;
   }
 
-  /** Returns the oldest stranger if strangers exceed their share. Otherwise the heaviest caller of the lowest rank. */
-  #leastDeserving(): Account {
-    if (this.#strangersBytes > this.#maxBytes * STRANGERS_SHARE) {
-      return this.#strangers.values().next().value!;
+  /** Returns the oldest unauthenticated connection if those exceed their share, or the heaviest of the lowest rank. */
+  #leastDeserving(): Connection {
+    if (this.#unauthenticatedBytes > this.#maxBytes * UNAUTHENTICATED_SHARE) {
+      return this.#unauthenticated.values().next().value!;
     }
-    const weightOf = ({ bytes, activeMs }: Account) =>
-      bytes * (TICK_MS + Math.min(this.nowMs - activeMs, MAX_IDLE_MS));
-    let found: Account | undefined;
-    for (const account of this.#accounts.values()) {
-      if (account.rank === RANK.stranger) continue;
-      found ??= account;
-      if ((found.rank - account.rank || weightOf(account) - weightOf(found)) > 0) found = account;
+    const weightOf = ({ bytes, lastInputMs }: Connection) =>
+      bytes * (TICK_MS + Math.min(this.nowMs - lastInputMs, MAX_IDLE_MS));
+    let found: Connection | undefined;
+    for (const connection of this.#connections.values()) {
+      if (connection.rank === RANK.unauthenticated) continue;
+      found ??= connection;
+      if ((found.rank - connection.rank || weightOf(connection) - weightOf(found)) > 0)
+        found = connection;
     }
     return found!;
   }

@@ -8,12 +8,12 @@ import {
   type Server as TlsServer,
 } from "node:tls";
 import type { Timers } from "tidegate-control/base";
-import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
+import { ARRIVAL_MS, type Connection, HIGH_WATER_MARK, type PortRules } from "./connection.ts";
 import type { ConnectionBudget } from "./connection-budget.ts";
 import { type Address, ListenError, type PortSettings } from "./listen-error.ts";
 
 /** The protocol on one socket. */
-export interface TcpConnection {
+export interface TcpProtocol {
   /** Checks the timeouts. Called every second. */
   tick(nowMs: number): void;
   /** Accepts no new calls, and closes the socket after the last answer. */
@@ -53,36 +53,36 @@ const SOCKETS = { noDelay: true, highWaterMark: HIGH_WATER_MARK };
 export async function startTcpServer(
   options: TcpServerOptions,
   port: PortSettings,
-  connect: (account: Account) => TcpConnection,
+  connect: (connection: Connection) => TcpProtocol,
 ): Promise<TcpServer> {
   const { alpn, timers, secure, budget, access } = options;
-  const connections = new Map<Account, TcpConnection>();
+  const protocols = new Map<Connection, TcpProtocol>();
   let stopped: Promise<void> | undefined;
   const handshake = { ALPNProtocols: alpn, handshakeTimeout: ARRIVAL_MS };
   const server =
     secure === undefined
       ? createServer(SOCKETS)
       : secure((tls) => createTlsServer({ ...tls, ...SOCKETS, ...handshake }));
-  budget.watch(server, access, (account) => {
-    connections.set(account, connect(account));
-    account.socket.prependListener("data", (chunk: Buffer) => account.screen(chunk));
-    account.socket.on("data", (chunk: Buffer) => account.received(chunk.length));
-    account.socket.on("close", () => connections.delete(account));
+  budget.watch(server, access, (connection) => {
+    protocols.set(connection, connect(connection));
+    connection.socket.prependListener("data", (chunk: Buffer) => connection.beforeRead(chunk));
+    connection.socket.on("data", (chunk: Buffer) => connection.afterRead(chunk.length));
+    connection.socket.on("close", () => protocols.delete(connection));
   });
   const address = await listen(server, port);
   const stopTicks = timers.every(TICK_MS, () => {
     const nowMs = timers.now();
-    for (const connection of connections.values()) connection.tick(nowMs);
+    for (const protocol of protocols.values()) protocol.tick(nowMs);
   });
   const cut = () => {
-    for (const { socket } of connections.keys()) socket.destroy();
+    for (const { socket } of protocols.keys()) socket.destroy();
   };
   return {
     address,
     drain(graceMs) {
       stopped ??= new Promise<void>((resolve) => {
         server.close(() => resolve());
-        for (const connection of connections.values()) connection.shutDown();
+        for (const protocol of protocols.values()) protocol.shutDown();
       }).finally(stopTicks);
       if (graceMs === 0) cut();
       else {

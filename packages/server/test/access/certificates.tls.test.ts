@@ -1,10 +1,8 @@
 // TLS on all ports: client certificates, renewal, the stop, and the commands.
 
 import assert from "node:assert/strict";
-import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import type { IncomingMessage } from "node:http";
 import { Agent, type RequestOptions, request } from "node:https";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -99,23 +97,6 @@ test("the Redis protocol uses TLS, and identifies a client by its certificate", 
   await assert.rejects(check({}), /NOAUTH.*client certificate/);
 });
 
-test("a connection with TLS moves from the fast path to node:http", async (context) => {
-  const { http } = await start(context, mutual() + ACCESS);
-  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-  const paths: unknown[] = [];
-  const record = (message: unknown) =>
-    paths.push((message as { request: IncomingMessage }).request.url);
-  subscribe("http.server.request.start", record);
-  context.after(() => unsubscribe("http.server.request.start", record));
-  for (const path of ["/v1/status?policy=api&key=a", "/healthz", "/v1/status?policy=api&key=b"])
-    assert.equal(
-      (await send(http.port, path, { key: NEW.key, cert: NEW.cert, agent })).status,
-      200,
-    );
-  agent.destroy();
-  assert.deepEqual(paths, ["/healthz", "/v1/status?policy=api&key=b"]);
-});
-
 const SETTINGS = {
   "required certificates": mutual() + ACCESS,
   "optional certificates": mutual("clientCertificate: optional") + ACCESS,
@@ -141,7 +122,7 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
       const status = statuses[index]!;
       // The second connection of an agent resumes the TLS session of the first.
       const options = { ...own, headers, agent: new Agent() };
-      // Its requests stay on the fast path, but not those with "Connection: close".
+      // Two requests on one connection.
       const kept = { ...options, agent: new Agent({ keepAlive: true }) };
       const call = connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK, headers);
       const code = await call.then(

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { Server, type Socket } from "node:net";
 import { test } from "node:test";
-import { type Account, RANK } from "../../src/net/account.ts";
+import { type Connection, RANK } from "../../src/net/connection.ts";
 import { ConnectionBudget } from "../../src/net/connection-budget.ts";
 import { createManualTimers } from "../service-support.ts";
 
@@ -15,9 +15,9 @@ function createBudget(maxBytes = 16 * MIB) {
   const timers = createManualTimers();
   const budget = new ConnectionBudget(timers, maxBytes);
   const servers = [new Server(), new Server()];
-  const accounts: Account[] = [];
+  const connections: Connection[] = [];
   for (const server of servers)
-    budget.watch(server, { allows: () => true }, (one) => accounts.push(one));
+    budget.watch(server, { needsNoToken: () => true }, (one) => connections.push(one));
   const cut: string[] = [];
   const open = (name: string, rank: number, heldBytes = 0) => {
     const parts = {
@@ -27,21 +27,22 @@ function createBudget(maxBytes = 16 * MIB) {
       destroy: () => cut.push(name),
     };
     const socket = Object.assign(new EventEmitter(), parts) as unknown as Socket;
-    servers[accounts.length % 2]!.emit("connection", socket);
-    const account = accounts.at(-1)!;
+    servers[connections.length % 2]!.emit("connection", socket);
+    const connection = connections.at(-1)!;
     budget.trust(socket, rank);
-    account.tenant = { heldBytes };
-    account.update();
-    return account;
+    connection.protocol = { heldBytes };
+    connection.measureMemory();
+    return connection;
   };
   return { timers, budget, cut, open };
 }
 
-test("the oldest strangers are cut first, however large a caller is", () => {
+test("the oldest unauthenticated connections are cut first, however large a caller is", () => {
   const { budget, cut, open } = createBudget();
   open("caller", RANK.named, 8 * MIB);
-  for (let index = 0; index < 9; index += 1) open(`stranger ${index}`, RANK.stranger, MIB);
-  assert.deepEqual(cut, ["stranger 0", "stranger 1"]);
+  for (let index = 0; index < 9; index += 1)
+    open(`unauthenticated ${index}`, RANK.unauthenticated, MIB);
+  assert.deepEqual(cut, ["unauthenticated 0", "unauthenticated 1"]);
   assert.equal(budget.shedCounts.connections, 2);
 });
 
@@ -51,9 +52,9 @@ test("if callers fill the budget, a newcomer replaces the largest, anonymous one
   open("large", RANK.named, 10 * MIB);
   open("anonymous", RANK.anonymous, 2 * MIB);
   assert.deepEqual(cut, []);
-  open("newcomer", RANK.stranger, MIB);
+  open("newcomer", RANK.unauthenticated, MIB);
   assert.deepEqual(cut, ["anonymous"]);
-  open("next", RANK.stranger, 2 * MIB);
+  open("next", RANK.unauthenticated, 2 * MIB);
   assert.deepEqual(cut, ["anonymous", "large"]);
 });
 
@@ -62,8 +63,8 @@ test("an idle caller is cut before a larger one that is active", () => {
   const active = open("active", RANK.named, 10 * MIB);
   open("idle", RANK.named, 5 * MIB);
   timers.advance(5_000);
-  active.received(1);
-  open("newcomer", RANK.stranger, MIB);
+  active.afterRead(1);
+  open("newcomer", RANK.unauthenticated, MIB);
   assert.deepEqual(cut, ["idle"]);
 });
 
@@ -72,26 +73,26 @@ test("until cut connections have closed, only named callers may send large chunk
   const large = open("large", RANK.anonymous, 10 * MIB);
   large.cut();
   const chunk = Buffer.alloc(10_000);
-  open("named", RANK.named).screen(chunk);
-  open("small", RANK.stranger).screen(chunk.subarray(0, 500));
-  open("early", RANK.anonymous).screen(chunk);
+  open("named", RANK.named).beforeRead(chunk);
+  open("small", RANK.unauthenticated).beforeRead(chunk.subarray(0, 500));
+  open("early", RANK.anonymous).beforeRead(chunk);
   large.socket.emit("close");
-  open("late", RANK.anonymous).screen(chunk);
+  open("late", RANK.anonymous).beforeRead(chunk);
   assert.deepEqual(cut, ["large", "early"]);
 });
 
 test("a closed connection returns its bytes", () => {
   const { cut, open } = createBudget();
   for (let index = 0; index < 10; index += 1) {
-    const account = open("caller", RANK.named, 10 * MIB);
-    account.socket.emit("close");
-    account.update();
+    const connection = open("caller", RANK.named, 10 * MIB);
+    connection.socket.emit("close");
+    connection.measureMemory();
   }
   assert.deepEqual(cut, []);
 });
 
 test("all ports together have 16,000 connections, however large the budget is", () => {
   const { cut, open } = createBudget(1_024 * MIB);
-  for (let index = 0; index < 16_002; index += 1) open(`${index}`, RANK.stranger);
+  for (let index = 0; index < 16_002; index += 1) open(`${index}`, RANK.unauthenticated);
   assert.deepEqual(cut, ["0", "1"]);
 });

@@ -66,8 +66,8 @@ async function servePrometheus(
   const page = get(async (_, response) => {
     sendBody(response, readiness, 200, await write(), { "Content-Type": METRICS_TYPE });
   });
-  const { listener } = createRouter({ [path]: page }, `this port serves ${path}`, context);
-  const { server, drain } = createServer({ ...context, secure: undefined }, { listener });
+  const listener = createRouter({ [path]: page }, `this port serves ${path}`, context);
+  const { server, drain } = createServer({ ...context, secure: undefined }, listener);
   const setting = "PROMETHEUS_ADDR";
   const port = { ...address, name: "Prometheus", setting, hostSetting: setting };
   return { address: await listen(server, port), drain };

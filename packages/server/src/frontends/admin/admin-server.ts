@@ -59,7 +59,7 @@ export async function startAdminServer(
     "/admin/*": async (request, response) => (await loadApi())(request, response),
   };
   const hint = "this port serves /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
-  const server = createWebServer(context, createRouter(routes, hint, context).listener);
+  const server = createWebServer(context, createRouter(routes, hint, context));
   return {
     address: await listen(server, port),
     drain(graceMs) {

@@ -5,7 +5,6 @@ import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } fro
 import { show } from "tidegate/internal/options";
 import { denialPage, PAGE_HEADERS, wantsPage } from "tidegate/internal/service";
 import { TokenNeeded } from "../../access/access.ts";
-import { andThen } from "../../base/now-or-later.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
@@ -15,7 +14,6 @@ import { forwardAuthKey } from "./forward-auth-key.ts";
 import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
-type ProxyRequest = Pick<IncomingMessage, "socket" | "url" | "headers">;
 
 /** Creates the route of all endpoints. It throws a ProblemError if the proxy is configured wrongly. */
 export function createForwardAuthRoute(
@@ -26,7 +24,7 @@ export function createForwardAuthRoute(
   const observe = metrics.timer("http", "forward-auth");
   return {
     method: "GET",
-    answer(request) {
+    async answer(request) {
       const startedMs = timers.now();
       const { headers } = request;
       const endpoint = authorizedEndpoint(context, endpointOf, request);
@@ -38,12 +36,11 @@ export function createForwardAuthRoute(
         plan: choosePlan(context, endpoint, request),
       };
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
-      return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
-        const answer = buildAnswer(context, endpoint, asked, decision, headers.accept);
-        endSpan?.(answer.status, decision);
-        observe(timers.now() - startedMs);
-        return answer;
-      });
+      const decision = await limiter.check(asked);
+      const answer = buildAnswer(context, endpoint, asked, decision, headers.accept);
+      endSpan?.(answer.status, decision);
+      observe(timers.now() - startedMs);
+      return answer;
     },
   };
 }
@@ -51,7 +48,7 @@ export function createForwardAuthRoute(
 function authorizedEndpoint(
   { access }: FrontendContext,
   endpointOf: EndpointLookup,
-  request: ProxyRequest,
+  request: IncomingMessage,
 ): ForwardAuthEndpoint {
   const { socket, headers } = request;
   // Not Authorization: proxies pass on that header of their client.
@@ -76,7 +73,7 @@ function authorizedEndpoint(
 function choosePlan(
   { node }: FrontendContext,
   { policy, plan, planHeader }: ForwardAuthEndpoint,
-  request: ProxyRequest,
+  request: IncomingMessage,
 ): string | undefined {
   if (planHeader === undefined) return plan;
   const { policies, problems } = node.control;

@@ -1,5 +1,5 @@
-// The HTTP frontend: the calls as JSON under /v1. A request passes http-server.ts (the socket, with the fast path of
-// net/http), routes.ts (path, caller and body), and limiter-routes.ts (the call and its JSON).
+// The HTTP frontend: the calls as JSON under /v1. A request passes http-server.ts (the socket), routes.ts (path, caller
+// and body), and limiter-routes.ts (the call and its JSON).
 
 import { optionError } from "tidegate/internal/options";
 import { checked, optional } from "tidegate-schema";

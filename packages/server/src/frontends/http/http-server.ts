@@ -1,11 +1,9 @@
 // Listens on the HTTP port and on the Unix socket, and drains their connections. routes.ts answers the requests.
 
-import type { Server as HttpListener } from "node:http";
+import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { type Timers, within } from "tidegate-control/base";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
-import { KEEP_ALIVE_MS } from "../../net/http/fast-path.ts";
-import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
@@ -15,6 +13,7 @@ import { createHttpRouter } from "./routes.ts";
 
 /** While the service stops, connections stay open this long for requests that are already on their way. */
 const LEAVE_MS = 200;
+const KEEP_ALIVE_MS = 72_000;
 
 /**
  * @param socket path of a Unix socket that serves the same routes, without TLS.
@@ -45,17 +44,9 @@ export async function startHttpServer(
   };
 }
 
-/** Returns a server that does not listen yet. Without `answer`, it has no fast path. */
-export function createServer(
-  context: FrontendContext,
-  { listener, answer }: Pick<Router, "listener"> & Partial<Router>,
-) {
-  const { readiness, timers } = context;
-  const fastPath = answer && { answer, readiness, timers };
-  const server = createWebServer(context, listener, {
-    keepAliveTimeout: KEEP_ALIVE_MS,
-    fastPath,
-  });
+/** Returns a server that does not listen yet. */
+export function createServer(context: FrontendContext, router: RequestListener) {
+  const server = createWebServer(context, router, { keepAliveTimeout: KEEP_ALIVE_MS });
   server.on("clientError", answerClientError);
   let closed: Promise<void> | undefined;
   return {

@@ -10,14 +10,7 @@ import {
 import { countedKey } from "tidegate/internal/options";
 import type { GenericSchema } from "valibot";
 import type { Caller, Permission } from "../../access/caller.ts";
-import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
-import {
-  CALLS,
-  CHECK_SOON,
-  describeDecision,
-  runCall,
-  type ServiceCall,
-} from "../../calls/calls.ts";
+import { CALLS, describeDecision, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
@@ -40,14 +33,14 @@ export interface LimiterRoute {
    * @throws ProblemError if the input is invalid or the caller lacks the permission, or the TidegateError of the
    * limiter.
    */
-  answer(input: unknown, caller: Caller, context: FrontendContext): NowOrLater<HttpAnswer>;
+  answer(input: unknown, caller: Caller, context: FrontendContext): Promise<HttpAnswer>;
 }
 
 const toJson = (result: object) => JSON.stringify(result);
 
 /** By the last part of the path, which is also the `method` label of the metric. */
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
-  check: route(CHECK_SOON, toJson, results.decision, {
+  check: route(CALLS.check, toJson, results.decision, {
     summary: "Decide one request, or a list as one, and take the cost if it is allowed",
     description:
       "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
@@ -111,7 +104,7 @@ interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "descriptio
 }
 
 function route<Input extends CallInput, Result>(
-  call: ServiceCall<Input, NowOrLater<Result>>,
+  call: ServiceCall<Input, Promise<Result>>,
   write: (result: Result) => string,
   response: GenericSchema,
   options: RouteOptions<Input>,
@@ -122,16 +115,15 @@ function route<Input extends CallInput, Result>(
     permission: call.permission,
     body: call.input,
     response,
-    answer(given, caller, context) {
+    async answer(given, caller, context) {
       const input = query ? readQuery(query, given as string) : readJson(call.input, given);
-      return andThen(runCall(context, caller, call, input), (result): HttpAnswer => {
-        if (!isDecision(result)) return { status: 200, body: write(result), result };
-        const headers = headersOf(context.limiter, result, input);
-        if (result.allowed || !takes) return { status: 200, body: write(result), headers, result };
-        const instance = context.node.denialId(result, findRequest(result, input));
-        const problem = { ...denialProblem(result), instance };
-        return { status: 200, body: write({ ...result, problem }), headers, result };
-      });
+      const result = await runCall(context, caller, call, input);
+      if (!isDecision(result)) return { status: 200, body: write(result), result };
+      const headers = headersOf(context.limiter, result, input);
+      if (result.allowed || !takes) return { status: 200, body: write(result), headers, result };
+      const instance = context.node.denialId(result, findRequest(result, input));
+      const problem = { ...denialProblem(result), instance };
+      return { status: 200, body: write({ ...result, problem }), headers, result };
     },
   };
 }

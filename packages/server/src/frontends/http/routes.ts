@@ -2,18 +2,11 @@
 // send the answer of the route.
 
 import { readFile } from "node:fs/promises";
-import type { Caller } from "../../access/caller.ts";
-import { andThen } from "../../base/now-or-later.ts";
+import type { RequestListener } from "node:http";
 import { ProblemError } from "../../base/problem.ts";
-import { orProblem, sendBody } from "../../net/http/answer.ts";
+import { type HttpAnswer, problemAnswer, sendBody } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
-import {
-  type AnsweringRoute,
-  createRouter,
-  get,
-  queryOf,
-  type Router,
-} from "../../net/http/router.ts";
+import { type AnsweringRoute, createRouter, get, queryOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
 import { createProbes } from "../probes.ts";
 import { BATCH_ROUTE } from "./batch-route.ts";
@@ -26,7 +19,7 @@ const CLIENT_LEFT = 499;
 
 const OPENAPI = new URL("../../../openapi.json", import.meta.url);
 
-export function createHttpRouter(context: FrontendContext): Router {
+export function createHttpRouter(context: FrontendContext): RequestListener {
   // One string for all responses: a client may ask a thousand times and read none.
   let document: Promise<string> | undefined;
   const routes = {
@@ -56,29 +49,24 @@ function buildRoute(
 ): AnsweringRoute {
   const { access, tracing, timers, metrics, unexpected } = context;
   const observe = metrics.timer("http", name);
-  const decide = (input: unknown, caller: Caller) => {
-    const startedMs = timers.now();
-    const decided = orProblem(() => answer(input, caller, context), unexpected);
-    return andThen(decided, (written) => {
-      observe(timers.now() - startedMs);
-      return written;
-    });
-  };
   return {
     method: query ? "GET" : "POST",
-    answer(request) {
+    async answer(request) {
       const { socket, headers } = request;
       const caller = access.identify(socket, headers);
       const endSpan = tracing?.http(request.method!, `/v1/${name}`, headers);
-      const run = () => {
-        const input = query ? queryOf(request) : receiveJson(request, maxBytes);
-        return andThen(input, (given) => decide(given, caller));
-      };
-      if (endSpan === undefined) return run();
-      return andThen(orProblem(run, unexpected), (written) => {
-        endSpan(socket.writable ? written.status : CLIENT_LEFT, written.result);
-        return written;
-      });
+      let startedMs: number | undefined;
+      let written: HttpAnswer;
+      try {
+        const input = query ? queryOf(request) : await receiveJson(request, maxBytes);
+        startedMs = timers.now();
+        written = await answer(input, caller, context);
+      } catch (error) {
+        written = problemAnswer(error, unexpected);
+      }
+      if (startedMs !== undefined) observe(timers.now() - startedMs);
+      endSpan?.(socket.writable ? written.status : CLIENT_LEFT, written.result);
+      return written;
     },
   };
 }

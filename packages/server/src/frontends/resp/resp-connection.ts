@@ -6,8 +6,8 @@ import { show } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";
 import type { Access } from "../../access/access.ts";
 import type { Caller } from "../../access/caller.ts";
-import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/account.ts";
-import type { TcpConnection } from "../../net/tcp-server.ts";
+import { ARRIVAL_MS, CALL_COST, type Connection, type Protocol } from "../../net/connection.ts";
+import type { TcpProtocol } from "../../net/tcp-server.ts";
 import type { RespClient, RespCommand } from "./command.ts";
 import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
 import { encodeFailure, failure, type RespReply, withBinary } from "./replies.ts";
@@ -34,9 +34,9 @@ const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;
 
-export class RespConnection implements RespClient, TcpConnection, Tenant {
+export class RespConnection implements RespClient, TcpProtocol, Protocol {
   protocol: 2 | 3 = 2;
-  readonly #account: Account;
+  readonly #connection: Connection;
   readonly #socket: Socket;
   readonly #context: RespContext;
   readonly #reader = new CommandReader();
@@ -52,10 +52,10 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
   #isOver = false;
   #stalledSinceMs: number | undefined;
 
-  constructor(account: Account, context: RespContext) {
-    const { socket } = account;
-    account.tenant = this;
-    this.#account = account;
+  constructor(connection: Connection, context: RespContext) {
+    const { socket } = connection;
+    connection.protocol = this;
+    this.#connection = connection;
     this.#socket = socket;
     this.#context = context;
     // Pools keep idle connections for ever, so only TCP can detect a dead client.
@@ -117,7 +117,7 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
         break;
       }
       const reply = this.#run(parts);
-      this.#account.spend(CALL_WORK);
+      this.#connection.addCost(CALL_COST);
       if (typeof reply !== "string") {
         pending = parts[0];
         this.#batchBytes += PENDING_BYTES + bytesOf(parts);
@@ -175,7 +175,7 @@ export class RespConnection implements RespClient, TcpConnection, Tenant {
       socket.write(withBinary(text));
       this.#context.timers.afterTick(() => socket.uncork());
     }
-    this.#account.update();
+    this.#connection.measureMemory();
     if (this.#isOver) this.#end();
     else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
     else if (mayHaveMore) this.#context.timers.afterTick(() => this.#runBatch());

@@ -24,7 +24,7 @@ export function startRespServer(
   for (const [name, command] of Object.entries(deciding))
     commands.set(name, withDuration(name, command, context));
   const shared = { commands, access, timers, unexpected, inFlight: 0 };
-  return startTcpServer(context, port, (account) => new RespConnection(account, shared));
+  return startTcpServer(context, port, (connection) => new RespConnection(connection, shared));
 }
 
 function withDuration(

@@ -2,7 +2,6 @@
 
 import type { ServerResponse } from "node:http";
 import type { RateLimitHeaders } from "tidegate";
-import type { NowOrLater } from "../../base/now-or-later.ts";
 import { PROBLEM_TYPE, toProblemError } from "../../base/problem.ts";
 
 /** Media type of all responses except problems. */
@@ -19,21 +18,7 @@ export interface HttpAnswer {
   readonly result?: unknown;
 }
 
-/** Returns the header fields. While the service drains, they close the connection, so that the client moves on. */
-export function buildHeaderFields(
-  body: string | Buffer,
-  headers: HttpAnswer["headers"],
-  draining: boolean,
-) {
-  const fields: Record<string, string | number> = {
-    "Content-Type": JSON_TYPE,
-    "Content-Length": Buffer.byteLength(body),
-    ...headers,
-  };
-  if (draining) fields.Connection = "close";
-  return fields;
-}
-
+/** While the service drains, the response closes the connection, so that the client moves on. */
 export function sendBody(
   response: ServerResponse,
   readiness: { readonly draining: boolean },
@@ -41,7 +26,13 @@ export function sendBody(
   body: string | Buffer,
   headers?: HttpAnswer["headers"],
 ): void {
-  response.writeHead(status, buildHeaderFields(body, headers, readiness.draining));
+  const fields: Record<string, string | number> = {
+    "Content-Type": JSON_TYPE,
+    "Content-Length": Buffer.byteLength(body),
+    ...headers,
+  };
+  if (readiness.draining) fields.Connection = "close";
+  response.writeHead(status, fields);
   response.end(body);
 }
 
@@ -58,19 +49,4 @@ export function problemAnswer(error: unknown, unexpected: (error: unknown) => vo
     "Content-Type": PROBLEM_TYPE,
   };
   return { status: problem.status, body: JSON.stringify(problem), headers };
-}
-
-/** Returns the answer of `work`, or its error as a problem. */
-export function orProblem(
-  work: () => NowOrLater<HttpAnswer>,
-  unexpected: (error: unknown) => void,
-): NowOrLater<HttpAnswer> {
-  try {
-    const answer = work();
-    return answer instanceof Promise
-      ? answer.catch((error) => problemAnswer(error, unexpected))
-      : answer;
-  } catch (error) {
-    return problemAnswer(error, unexpected);
-  }
 }

@@ -2,15 +2,14 @@
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { Server as TlsServer } from "node:tls";
 import {
-  type Account,
   ARRIVAL_MS,
-  CALL_WORK,
+  CALL_COST,
+  type Connection,
   PIECE_BYTES,
   type PortRules,
-  type Tenant,
-} from "../account.ts";
+  type Protocol,
+} from "../connection.ts";
 import type { ConnectionBudget } from "../connection-budget.ts";
 
 // An import would read all exports, and so load the WebSocket client: a tenth of the time to start.
@@ -19,7 +18,7 @@ export const http = process.getBuiltinModule("node:http");
 /** Requests of a connection that may wait for the response to an earlier one. */
 const MAX_PIPELINED = 32;
 /** Memory of the objects of a request and its response. */
-export const REQUEST_BYTES = 4_096;
+const REQUEST_BYTES = 4_096;
 /** Memory of a field of a header, besides its text. */
 const FIELD_BYTES = 128;
 /** With larger buffers of the parser, a connection ends in order. A proxy's clients could grow them until its cut. */
@@ -28,42 +27,26 @@ const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
 
-/** A connection of node:http, or of the fast path. */
-export interface HttpTenant extends Tenant {
-  /** Whether a whole request has arrived and waits for its response. */
-  readonly isAnswering: boolean;
-}
-
 /**
  * Puts the connections of a server under the budget. Its handler must ignore requests of a destroyed socket.
- * @param front serves each connection until it calls `toHttp`.
  * @returns the open connections.
  */
 export function watchHttp(
   server: Server,
   budget: ConnectionBudget,
   rules: PortRules,
-  front?: (account: Account, toHttp: () => void) => HttpTenant,
-): ReadonlyMap<Socket, HttpTenant> {
-  const connections = new Map<Socket, HttpTenant>();
+): ReadonlyMap<Socket, HttpConnection> {
+  const connections = new Map<Socket, HttpConnection>();
   // The parser of a closed connection keeps its buffers while it waits for the next one.
   http.setMaxIdleHTTPParsers(8);
   server.timeout = 2 * ARRIVAL_MS;
-  const event = server instanceof TlsServer ? "secureConnection" : "connection";
-  const [attach] = server.listeners(event) as [(socket: Socket) => void];
-  server.off(event, attach);
-  budget.watch(server, rules, (account) => {
-    const { socket } = account;
-    const toHttp = () => {
-      attach.call(server, socket);
-      connections.set(socket, new HttpConnection(account));
-    };
-    if (front === undefined) toHttp();
-    else connections.set(socket, front(account, toHttp));
+  budget.watch(server, rules, (connection) => {
+    const { socket } = connection;
+    connections.set(socket, new HttpConnection(connection));
     socket.on("close", () => connections.delete(socket));
   });
   const begin = (request: IncomingMessage, response: ServerResponse) => {
-    (connections.get(request.socket) as HttpConnection).begin(request, response);
+    connections.get(request.socket)!.begin(request, response);
   };
   server.prependListener("request", begin);
   // As node:http does by default, but then without the event "request".
@@ -80,9 +63,9 @@ interface PendingResponse {
   bytes: number;
 }
 
-class HttpConnection implements HttpTenant {
-  readonly #account: Account;
-  readonly #update = () => this.#account.update();
+class HttpConnection implements Protocol {
+  readonly #connection: Connection;
+  readonly #update = () => this.#connection.measureMemory();
   /** Oldest first. Finished ones leave with the next measurement. */
   readonly #exchanges: PendingResponse[] = [];
   /** Memory of the input that may belong to an unfinished header, and the last slice's part of it. */
@@ -96,10 +79,10 @@ class HttpConnection implements HttpTenant {
   /** A client that pipelines would lose the requests behind the last response, so it keeps its connection. */
   #hasPipelined = false;
 
-  constructor(account: Account) {
-    const { socket } = account;
-    this.#account = account;
-    account.tenant = this;
+  constructor(connection: Connection) {
+    const { socket } = connection;
+    this.#connection = connection;
+    connection.protocol = this;
     const parse = socket.listeners("data")[0] as (chunk: Buffer) => void;
     socket.off("data", parse).on("data", (chunk: Buffer) => this.#read(chunk, parse));
   }
@@ -112,25 +95,26 @@ class HttpConnection implements HttpTenant {
     return bytes;
   }
 
+  /** Whether a whole request has arrived and waits for its response. */
   get isAnswering(): boolean {
     const last = this.#exchanges.at(-1);
     return last?.request.complete === true && isOpen(last);
   }
 
   begin(request: IncomingMessage, response: ServerResponse): void {
-    const account = this.#account;
+    const connection = this.#connection;
     const exchange = { request, response, bytes: REQUEST_BYTES + this.#headerBytes };
     this.#countFields(request.rawHeaders);
     this.#countFields([request.url!]);
     this.#headerBytes = this.#sliceBytes;
     this.#bodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
-    if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) account.cut();
-    account.spend(CALL_WORK);
+    if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) connection.cut();
+    connection.addCost(CALL_COST);
     this.#hasPipelined ||= response.socket === null;
-    if (account.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
-    if (account.mustLeave || this.#parserBytes > MAX_PARSER_BYTES) {
+    if (connection.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
+    if (connection.mustClose || this.#parserBytes > MAX_PARSER_BYTES) {
       response.shouldKeepAlive = false;
-      account.awaitLastAnswer();
+      connection.awaitLastAnswer();
     }
     response.on("prefinish", this.#update).on("close", this.#update);
     if (request.headers["transfer-encoding"] !== undefined) this.#countPieces(exchange);
@@ -159,8 +143,8 @@ class HttpConnection implements HttpTenant {
   }
 
   #read(chunk: Buffer, parse: (chunk: Buffer) => void): void {
-    const { socket } = this.#account;
-    this.#account.screen(chunk, isPipelined);
+    const { socket } = this.#connection;
+    this.#connection.beforeRead(chunk, isPipelined);
     for (let at = 0; at < chunk.length && socket.writable; ) {
       if (socket.isPaused()) {
         socket.unshift(chunk.subarray(at));
@@ -175,10 +159,10 @@ class HttpConnection implements HttpTenant {
       const last = this.#exchanges.at(-1);
       if (last?.request.complete === false) last.bytes += slice.length + PIECE_BYTES;
       parse(slice);
-      this.#account.received(slice.length);
+      this.#connection.afterRead(slice.length);
     }
-    // Also input after the last response is work.
-    if (!socket.writable) this.#account.received(chunk.length);
+    // Input after the last response has a cost too.
+    if (!socket.writable) this.#connection.afterRead(chunk.length);
   }
 }
 

@@ -2,9 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import type { NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { PlainRequest } from "./plain-request.ts";
 
 /** Maximum size of a body, in bytes. */
 const BODY_LIMIT = 65_536;
@@ -14,12 +12,11 @@ const BODY_LIMIT = 65_536;
  * @throws ProblemError if the body is too large, compressed, or not JSON in UTF-8.
  */
 export function receiveJson(
-  request: IncomingMessage | PlainRequest,
+  request: IncomingMessage,
   maxBytes = BODY_LIMIT,
   acceptsAnyType = false,
-): NowOrLater<unknown> {
+): Promise<unknown> {
   if (!acceptsAnyType) validateHeaders(request.headers);
-  if ("body" in request) return parse(request.body);
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let length = 0;

@@ -1,28 +1,21 @@
 // Finds the handler of a request by its path and method, and answers errors as problems.
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
+import type { NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { type HttpAnswer, orProblem, problemAnswer, sendBody } from "./answer.ts";
-import type { PlainRequest } from "./plain-request.ts";
+import { type HttpAnswer, problemAnswer, sendBody } from "./answer.ts";
 
 /** If it throws or rejects, the caller gets the error as a problem. */
 export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => NowOrLater<void>;
 
-/** A route that returns its answer. So it serves both the fast path and node:http. */
+/** A route that returns its answer, which the router sends. */
 export interface AnsweringRoute {
   readonly method: "GET" | "POST";
-  answer(request: PlainRequest | IncomingMessage): NowOrLater<HttpAnswer>;
+  answer(request: IncomingMessage): Promise<HttpAnswer>;
 }
 
 /** Routes by path. A path that ends with "*" is a prefix. */
 export type HttpRoutes = Record<string, HttpHandler | AnsweringRoute>;
-
-export interface Router {
-  readonly listener: RequestListener;
-  /** For the fast path. Returns undefined, and does nothing, if no AnsweringRoute fits. Never throws or rejects. */
-  readonly answer: (request: PlainRequest) => NowOrLater<HttpAnswer> | undefined;
-}
 
 const METHODS = { GET: ["GET", "HEAD"], POST: ["POST"] };
 
@@ -36,14 +29,14 @@ export function createRouter(
   routes: HttpRoutes,
   hint: string,
   { readiness, unexpected }: RouterOptions,
-): Router {
+): RequestListener {
   const exact = new Map(Object.entries(routes));
   const prefixes = [...exact].filter(([path]) => path.endsWith("*"));
   const find = (path: string) =>
     exact.get(path) ?? prefixes.find(([start]) => path.startsWith(start.slice(0, -1)))?.[1];
   const send = (response: ServerResponse, { status, body, headers }: HttpAnswer) =>
     sendBody(response, readiness, status, body, headers);
-  const handle: HttpHandler = (request, response) => {
+  const handle = async (request: IncomingMessage, response: ServerResponse) => {
     const route = find(pathOf(request));
     if (route === undefined) throw new ProblemError("not-found", `Unknown path; ${hint}.`);
     if (typeof route === "function") return route(request, response);
@@ -52,22 +45,10 @@ export function createRouter(
     // A proxy may announce the body of its client and never send it. The next request would be read as that body.
     if (route.method === "GET" && (Number(length) > 0 || encoding !== undefined))
       response.setHeader("Connection", "close");
-    return andThen(route.answer(request), (answer) => send(response, answer));
+    send(response, await route.answer(request));
   };
-  return {
-    listener(request, response) {
-      const fail = (error: unknown) => send(response, problemAnswer(error, unexpected));
-      try {
-        handle(request, response)?.catch(fail);
-      } catch (error) {
-        fail(error);
-      }
-    },
-    answer(request) {
-      const route = find(pathOf(request));
-      if (typeof route !== "object" || route.method !== request.method) return undefined;
-      return orProblem(() => route.answer(request), unexpected);
-    },
+  return (request, response) => {
+    handle(request, response).catch((error) => send(response, problemAnswer(error, unexpected)));
   };
 }
 

@@ -2,9 +2,8 @@
 
 import type { RequestListener, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
-import { type Account, ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
+import { ARRIVAL_MS, HIGH_WATER_MARK } from "../connection.ts";
 import type { Listening } from "../tcp-server.ts";
-import { FastPath, type FastPathOptions } from "./fast-path.ts";
 import { http, watchHttp } from "./http-connection.ts";
 
 /**
@@ -24,10 +23,7 @@ const LIMITS = {
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
-  {
-    fastPath,
-    ...serverOptions
-  }: ServerOptions & { readonly fastPath?: FastPathOptions | undefined } = {},
+  serverOptions: ServerOptions = {},
 ) {
   const settings = { ...LIMITS, ...serverOptions };
   const server =
@@ -37,17 +33,11 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  const front =
-    fastPath && ((account: Account, toHttp: () => void) => new FastPath(account, fastPath, toHttp));
-  const connections = watchHttp(server, budget, access, front);
+  const connections = watchHttp(server, budget, access);
   return Object.assign(server, {
     /** Spares connections whose whole request has arrived and waits for its response. */
     closeUnlessAnswering() {
       for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
-    },
-    // That of node:http would miss the connections on the fast path.
-    closeAllConnections() {
-      for (const socket of connections.keys()) socket.destroy();
     },
   });
 }

@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
-import { type Account, CALL_WORK, PIECE_BYTES } from "../account.ts";
+import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
 import { ERROR } from "./frames.ts";
 import { type HeaderField, literal } from "./hpack.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
@@ -14,7 +14,7 @@ import { type CallStatus, encodeTrailers, OK, RESPONSE_HEADERS, STATUS } from ".
 /** The connection of a call. */
 export interface CallOwner {
   readonly socket: Socket;
-  readonly account: Account;
+  readonly connection: Connection;
   readonly sender: Sender;
   /** Identifies the caller. Returns the status of the call if that fails. */
   readonly authenticate: (call: ServerCall) => CallStatus | undefined;
@@ -269,7 +269,7 @@ export class Http2Stream implements ServerCall, Outgoing {
       if (this.#handler === undefined && !(this.isReceived && end === this.#length)) break;
       const message = this.#inflated(bytes[at]!, bytes.subarray(at + PREFIX_BYTES, end));
       at = end;
-      this.#owner.account.spend(CALL_WORK);
+      this.#owner.connection.addCost(CALL_COST);
       if (message !== undefined) this.#deliver(message);
     }
     if (this.isOver || at === 0) return;

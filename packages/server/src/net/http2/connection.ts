@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import type { TickTimers } from "tidegate-control/base";
-import { type Account, ARRIVAL_MS, type Tenant } from "../account.ts";
+import { ARRIVAL_MS, type Connection, type Protocol } from "../connection.ts";
 import type { Http2Stream } from "./call.ts";
 import { ControlFrames, checkControlFrame } from "./control-frames.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
@@ -22,9 +22,9 @@ export interface Shared extends StreamHandlers {
   readonly timers: TickTimers;
 }
 
-export class Connection implements Tenant {
+export class Http2Connection implements Protocol {
   readonly #socket: Socket;
-  readonly #account: Account;
+  readonly #connection: Connection;
   readonly #output: FrameOutput;
   readonly #reader: FrameReader;
   readonly #control: ControlFrames;
@@ -37,16 +37,16 @@ export class Connection implements Tenant {
   /** "announced": new calls are still accepted, because the client may not have received GOAWAY yet. */
   #state: "open" | "announced" | "leaving" | "ended" = "open";
 
-  constructor(account: Account, shared: Shared) {
-    const { socket } = account;
+  constructor(connection: Connection, shared: Shared) {
+    const { socket } = connection;
     this.#socket = socket;
-    this.#account = account;
+    this.#connection = connection;
     this.#bornMs = shared.timers.now();
-    this.#output = new FrameOutput(account, shared.timers);
+    this.#output = new FrameOutput(connection, shared.timers);
     this.#control = new ControlFrames(this.#output);
-    this.#streams = new Streams(account, this.#output, this.#control, shared);
+    this.#streams = new Streams(connection, this.#output, this.#control, shared);
     this.#reader = new FrameReader(this.#receive);
-    account.tenant = this;
+    connection.protocol = this;
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("drain", () => {
       this.#output.drained();
@@ -98,8 +98,8 @@ export class Connection implements Tenant {
     if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.#socket.destroy();
     for (const call of this.#streams.calls.values()) this.#checkTime(call, nowMs);
     if (this.#streams.calls.size === 0) this.#output.release();
-    const { isOld, maxAgeMs, mustLeave } = this.#account;
-    if (mustLeave || nowMs - this.#bornMs > STREAM_AGE_FACTOR * maxAgeMs) this.shutDown();
+    const { isOld, maxAgeMs, mustClose } = this.#connection;
+    if (mustClose || nowMs - this.#bornMs > STREAM_AGE_FACTOR * maxAgeMs) this.shutDown();
     else if (isOld) this.#announce();
   }
 
@@ -121,7 +121,7 @@ export class Connection implements Tenant {
     if (this.#socket.destroyed) return;
     try {
       this.#reader.read(chunk);
-      if (this.#account.mustLeave) this.shutDown();
+      if (this.#connection.mustClose) this.shutDown();
     } catch (error) {
       if (!(error instanceof Http2Error)) throw error;
       if (this.#state === "ended") return;

@@ -1,11 +1,11 @@
 // The frames of a connection that carry no call: their rules, their rate, and pings.
 
-import { PIECE_BYTES } from "../account.ts";
+import { PIECE_BYTES } from "../connection.ts";
 import { dependsOn } from "./frame-reader.ts";
 import { ERROR, FLAG, FRAME, Http2Error, protocolError } from "./frames.ts";
 import type { FrameOutput } from "./output.ts";
 
-/** Frames in one second that cost the client nothing: PING, SETTINGS, PRIORITY, RST_STREAM, empty DATA. */
+/** Frames in one second that cost the client nothing, such as PING, SETTINGS, RST_STREAM and empty DATA. */
 const MAX_CONTROL_FRAMES = 10_000;
 /** The sizes of payloads that have only one. */
 const SIZES: Readonly<Record<number, number>> = {

@@ -2,7 +2,7 @@
 
 import type { PortSettings } from "../listen-error.ts";
 import { startTcpServer, type TcpServer, type TcpServerOptions } from "../tcp-server.ts";
-import { Connection, type Shared } from "./connection.ts";
+import { Http2Connection, type Shared } from "./connection.ts";
 
 export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & Shared;
 
@@ -14,6 +14,6 @@ export function startHttp2Server(
   return startTcpServer(
     { ...options, alpn: ["h2"] },
     port,
-    (account) => new Connection(account, options),
+    (connection) => new Http2Connection(connection, options),
   );
 }

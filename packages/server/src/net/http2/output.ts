@@ -3,7 +3,7 @@
 
 import type { Socket } from "node:net";
 import type { Timers } from "tidegate-control/base";
-import { type Account, PIECE_BYTES } from "../account.ts";
+import { type Connection, PIECE_BYTES } from "../connection.ts";
 import { HEAD_BYTES } from "./frames.ts";
 
 const BUFFER_BYTES = 16_384;
@@ -12,7 +12,7 @@ const FULL_BYTES = 262_144;
 const NOTHING = Buffer.alloc(0);
 
 export class FrameOutput {
-  readonly #account: Account;
+  readonly #connection: Connection;
   readonly #socket: Socket;
   readonly #timers: Pick<Timers, "afterTick">;
   readonly #flush = () => this.flush();
@@ -25,9 +25,9 @@ export class FrameOutput {
   /** Whether the client reads too slowly. */
   isFull = false;
 
-  constructor(account: Account, timers: Pick<Timers, "afterTick">) {
-    this.#account = account;
-    this.#socket = account.socket;
+  constructor(connection: Connection, timers: Pick<Timers, "afterTick">) {
+    this.#connection = connection;
+    this.#socket = connection.socket;
     this.#timers = timers;
   }
 
@@ -72,7 +72,7 @@ export class FrameOutput {
     this.#from = this.#position;
     this.#writes = this.#socket.writableLength === 0 ? 0 : this.#writes + 1;
     this.#socket.write(this.#buffer.subarray(from, this.#position));
-    this.#account.update();
+    this.#connection.measureMemory();
     if (this.#socket.writableLength <= FULL_BYTES) return;
     this.isFull = true;
     this.#socket.pause();

@@ -1,6 +1,6 @@
 // Sends responses on one connection, as far as the client's windows allow. The rest waits.
 
-import { PIECE_BYTES } from "../account.ts";
+import { PIECE_BYTES } from "../connection.ts";
 import { DEFAULT_WINDOW, FLAG, FRAME, MAX_FRAME } from "./frames.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
 import type { FrameOutput } from "./output.ts";

@@ -1,7 +1,7 @@
 // The streams of one connection: opens a call for each, and passes it its frames.
 
 import type { Socket } from "node:net";
-import { type Account, CALL_WORK, PIECE_BYTES } from "../account.ts";
+import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
 import { type CallOwner, Http2Stream } from "./call.ts";
 import type { ControlFrames } from "./control-frames.ts";
 import { ERROR, FLAG, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
@@ -34,7 +34,7 @@ export class Streams implements CallOwner {
   readonly sender: Sender;
   abandoned = 0;
   readonly socket: Socket;
-  readonly account: Account;
+  readonly connection: Connection;
   readonly authenticate: CallOwner["authenticate"];
   calls = new Map<number, Http2Stream>();
   /** The highest stream that was accepted. */
@@ -51,13 +51,13 @@ export class Streams implements CallOwner {
   #closed: (() => void) | undefined;
 
   constructor(
-    account: Account,
+    connection: Connection,
     output: FrameOutput,
     control: ControlFrames,
     handlers: StreamHandlers,
   ) {
-    this.socket = account.socket;
-    this.account = account;
+    this.socket = connection.socket;
+    this.connection = connection;
     this.authenticate = handlers.authenticate;
     this.#unexpected = handlers.unexpected;
     this.#control = control;
@@ -71,7 +71,7 @@ export class Streams implements CallOwner {
 
   hold(bytes: number): void {
     this.#callBytes += bytes;
-    if (bytes > 0) this.account.update();
+    if (bytes > 0) this.connection.measureMemory();
   }
 
   acknowledge(call: Http2Stream): void {
@@ -152,7 +152,7 @@ export class Streams implements CallOwner {
 
   receiveHeaders(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
     if (id % 2 === 0) throw protocolError(`a client cannot open stream ${id}`);
-    this.account.spend(CALL_WORK);
+    this.connection.addCost(CALL_COST);
     const isLast = (flags & FLAG.endStream) !== 0;
     if (id <= this.lastId) {
       this.#trailers(id, buffer, from, end, isLast);
@@ -198,7 +198,10 @@ export class Streams implements CallOwner {
       target.window += bytes;
       // A client may send many small updates, so each looks only at the streams that it can help.
       if (target instanceof Http2Stream) this.sender.resume(target);
-      else if (wasEmpty) this.sender.continue();
+      else if (wasEmpty) {
+        this.#control.count();
+        this.sender.continue();
+      }
       return;
     }
     const code = bytes === 0 ? ERROR.protocol : ERROR.flowControl;

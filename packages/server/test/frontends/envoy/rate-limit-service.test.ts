@@ -163,7 +163,7 @@ test("misses are answered, counted and logged", async (context) => {
   const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.equal(text.match(/^rate_limiter_envoy_misses_total.* 1$/gm)?.length, 4);
   assert.match(text, /duration_seconds_count.*ShouldRateLimit.* 3$/m);
-  assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cut off/);
+  assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cannot be decoded/);
   assert.equal((await call(requestOf(...Array(5_000).fill("other=1")))).overallCode, "OVER_LIMIT");
 });
 

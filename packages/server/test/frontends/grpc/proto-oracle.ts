@@ -16,15 +16,7 @@ export function decode(name: string, bytes: Uint8Array): Record<string, unknown>
   return type(name).toObject(type(name).decode(bytes), { longs: Number, defaults: true });
 }
 
-/** Returns whether these bytes are a valid message. */
-export function isMessage(name: string, bytes: Uint8Array): boolean {
-  return readLoosely(name, bytes) !== undefined;
-}
-
-/**
- * Reads a message in canonical encoding, without absent fields; returns undefined for any other bytes.
- * protobufjs accepts invalid messages too: bytes that are not UTF-8, truncated strings, fields of a wrong wire type.
- */
+/** Reads a message in canonical encoding, without absent fields; returns undefined for any other bytes. */
 export function decodeCanonical(name: string, bytes: Buffer): Record<string, unknown> | undefined {
   const message = readLoosely(name, bytes);
   return message !== undefined && encode(name, message).equals(bytes) ? message : undefined;

@@ -223,8 +223,8 @@ test("an unreadable message gets a reason and does not reach the limiter", async
   const more = Array.from({ length: 257 }, () => A);
   const code = status.INVALID_ARGUMENT;
   const cases: readonly (readonly [string, object, string])[] = [
-    ["CheckLimit", { requests: more }, "requests must be at most 256, got more"],
-    ["Settle", { used: more }, "used must be at most 256, got more"],
+    ["CheckLimit", { requests: more }, "requests must be at most 256, got 257"],
+    ["Settle", { used: more }, "used must be at most 256, got 257"],
     [
       "Settle",
       { reservation: { ttl_ms: -1 } },
@@ -233,7 +233,7 @@ test("an unreadable message gets a reason and does not reach the limiter", async
     [
       "CheckLimit",
       { cost_by_unit: { ...Array(65).fill(1) } },
-      "cost_by_unit must be at most 64, got more",
+      "cost_by_unit must be at most 64, got 65",
     ],
     [
       "CheckLimit",
@@ -265,7 +265,7 @@ test("an unreadable message gets a reason and does not reach the limiter", async
     await assert.rejects(grpc.call(method, request), { code, details });
   }
   for (const [method] of METHODS) {
-    const details = "the message is cut off";
+    const details = /^the message cannot be decoded: index out of range/;
     await assert.rejects(grpc.callBytes(method, Buffer.from([0x0a, 9, 1])), { code, details });
   }
   assert.deepEqual(limiter.calls, []);

@@ -135,7 +135,7 @@ test("a batch of more than 1,000 is rejected", async (context) => {
   }));
   await assert.rejects(grpc.call("CheckLimits", { requests }), {
     code: status.INVALID_ARGUMENT,
-    details: "requests must be at most 1000, got more",
+    details: "requests must be at most 1000, got 1001",
   });
   const max = await grpc.call("CheckLimits", { requests: requests.slice(1) });
   assert.equal((max.decisions as unknown[]).length, 1_000);
@@ -182,11 +182,11 @@ test("unreadable bytes are an INVALID_ARGUMENT with a reason", async (context) =
   const cutOff = Buffer.from([0x0a, 9, 1]);
   await assert.rejects(grpc.callBytes("CheckLimit", cutOff), {
     code: status.INVALID_ARGUMENT,
-    details: "the message is cut off",
+    details: /^the message cannot be decoded: index out of range/,
   });
   await assert.rejects(grpc.callBytes("CheckLimits", Buffer.from([0x0a, 4, 0x12, 2, 0xc3, 0x28])), {
     code: status.INVALID_ARGUMENT,
-    details: "requests[0].key must be a string in UTF-8",
+    details: /^the message cannot be decoded: .*utf-8/,
   });
 });
 

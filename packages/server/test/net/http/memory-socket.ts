@@ -1,31 +1,22 @@
-// The HTTP port without a network: sockets in memory, over a fake limiter, with or without the fast path.
+// The HTTP port without a network: sockets in memory, over a fake limiter.
 
-import type { IncomingMessage } from "node:http";
 import { Duplex } from "node:stream";
 import type { TestContext } from "node:test";
-import type { CheckRequest, Limiter } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
 import { createForwardAuthRoute } from "../../../src/frontends/forward-auth/forward-auth-route.ts";
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { FrontendContext } from "../../../src/frontends/frontend.ts";
 import { createServer } from "../../../src/frontends/http/http-server.ts";
 import { createHttpRouter } from "../../../src/frontends/http/routes.ts";
-import type { PlainRequest } from "../../../src/net/http/plain-request.ts";
-import type { Router } from "../../../src/net/http/router.ts";
-import { createFakeLimiter, createFrontendContext } from "../../frontend-support.ts";
-import { createManualTimers, decisionWith } from "../../service-support.ts";
-
-/** A request as a route got it. */
-type SeenRequest = Pick<IncomingMessage, "method" | "url" | "headers"> & { body: string };
+import { createFrontendContext } from "../../frontend-support.ts";
+import { createManualTimers } from "../../service-support.ts";
 
 /** The server's end of a connection. */
 export class MemorySocket extends Duplex {
   /** All bytes that the client has received, in latin1. */
   output = "";
-  readonly seen: SeenRequest[] = [];
-  /** The number of requests that the fast path answered. */
-  onFastPath = 0;
   isReading = true;
+  timeoutMs = 0;
 
   constructor() {
     super({ highWaterMark: 1_024 });
@@ -39,8 +30,10 @@ export class MemorySocket extends Duplex {
     if (!this.destroyed) this.push(Buffer.from(text, "latin1"));
   }
 
-  /** node:http calls it. No test waits for its timeouts. */
-  readonly setTimeout = () => this;
+  /** node:http sets the idle timeout. No test waits for it. */
+  setTimeout(ms: number): void {
+    this.timeoutMs = ms;
+  }
 
   destroySoon(): void {
     this.end(() => this.destroy());
@@ -55,81 +48,24 @@ export class MemorySocket extends Duplex {
   }
 }
 
-const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0 };
-const ENDPOINTS = new Map([
-  ["web", { ...ENDPOINT, key: ["ip"] }],
-  ["keyed", { ...ENDPOINT, key: ["header:x-api-key", "method", "path"], deniedStatus: 499 }],
-]) as Map<string, ForwardAuthEndpoint>;
-
-/** The decision depends on the key alone. Keys of even length need a promise, as with a shared store. */
-function createLimiter(): Limiter {
-  const decide = ({ key = "" }: Partial<CheckRequest>) => {
-    const allowed = key.length % 3 > 0;
-    return decisionWith({ key, allowed, retryAfterMs: allowed ? 0 : 1_000 });
-  };
-  return {
-    ...createFakeLimiter(),
-    check: async (request) => decide(request as CheckRequest),
-    checkNow(request) {
-      const { key = "" } = request as Partial<CheckRequest>;
-      return key.length % 2 === 1 ? decide({ key }) : undefined;
-    },
-  };
-}
+const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0, key: ["ip"] } as ForwardAuthEndpoint;
 
 /** Anonymous callers may check. The token "shop" may also reset. */
-export function openMemoryPort(
-  context: TestContext,
-  hasFastPath: boolean,
-  overrides: Partial<FrontendContext> = {},
-) {
+export function openMemoryPort(context: TestContext, overrides: Partial<FrontendContext> = {}) {
   const timers = createManualTimers();
-  const { options, unexpected } = createFrontendContext(context, {
-    timers,
-    limiter: createLimiter(),
-    ...overrides,
-  });
+  const { options } = createFrontendContext(context, { timers, ...overrides });
   const shop = { tokenHash: [hashToken("shop")], permissions: ["reset"] } as const;
   options.access.update({ access: { anonymous: { permissions: ["check"] }, callers: { shop } } });
-  options.httpRoutes["/forward-auth/*"] = createForwardAuthRoute(options, (name) =>
-    ENDPOINTS.get(name),
-  );
-  const { listener, answer } = recording(createHttpRouter(options));
-  const { server, drain } = createServer(
-    options,
-    hasFastPath ? { listener, answer } : { listener },
-  );
+  options.httpRoutes["/forward-auth/*"] = createForwardAuthRoute(options, () => ENDPOINT);
+  const { server, drain } = createServer(options, createHttpRouter(options));
+  // node:http tracks its connections from then on.
+  server.emit("listening");
   const connect = () => {
     const socket = new MemorySocket();
     server.emit("connection", socket);
     return socket;
   };
-  return { ...options, timers, unexpected, connect, drain };
-}
-
-function recording({ listener, answer }: Router): Router {
-  const record = (
-    { socket, method, url, headers }: PlainRequest | IncomingMessage,
-    body: string,
-  ) => {
-    const seen = { method, url, headers, body };
-    (socket as Duplex as MemorySocket).seen.push(seen);
-    return seen;
-  };
-  return {
-    listener(request, response) {
-      const seen = record(request, "");
-      request.on("data", (chunk: Buffer) => (seen.body += chunk.toString("latin1")));
-      listener(request, response);
-    },
-    answer(request) {
-      const answered = answer(request);
-      if (answered === undefined) return undefined;
-      record(request, request.body.toString("latin1"));
-      (request.socket as Duplex as MemorySocket).onFastPath += 1;
-      return answered;
-    },
-  };
+  return { ...options, timers, connect, drain };
 }
 
 /** Resolves when the server has done all that it can do without more input. */

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { MAX_CONNECTION_BYTES } from "../../../src/net/account.ts";
-import { ERROR, FRAME, SETTING } from "../../../src/net/http2/frames.ts";
+import { MAX_CONNECTION_BYTES } from "../../../src/net/connection.ts";
+import { ERROR, FRAME, MAX_FRAME, SETTING } from "../../../src/net/http2/frames.ts";
+import { literal } from "../../../src/net/http2/hpack.ts";
 import { MAX_STREAMS } from "../../../src/net/http2/settings.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";
 import { createManualTimers, until } from "../../service-support.ts";
@@ -19,6 +20,7 @@ import {
 } from "./raw-client.ts";
 
 const LARGEST_WINDOW = 0x7fff_ffff;
+const UNKNOWN_TYPE = 0xff;
 const code = (value: number) => {
   const payload = Buffer.alloc(4);
   payload.writeUInt32BE(value);
@@ -91,19 +93,64 @@ test("unfinished messages are kept up to a limit", async (context) => {
   await until(() => client.isClosed);
 });
 
-test("a client that resets every call cannot start more than the limit", async (context) => {
-  const server = await startTestServer(context);
-  const client = await connectRaw(context, server.port);
-  let id = 1;
-  for (; id < 2 * MAX_STREAMS + 200; id += 2) {
-    client.call(id, "/test/Hang");
-    client.socket.write(frame(FRAME.reset, 0, id, code(ERROR.cancel)));
-  }
-  await until(() => answerOf(client, id - 2).reset === ERROR.refusedStream);
-  assert.equal(server.hanging.length, MAX_STREAMS);
-  for (const finish of server.hanging) finish();
-  client.call(id, "/test/Echo");
-  await until(() => answerOf(client, id).status === STATUS.ok);
+const AFTER_EACH_CALL = {
+  "leaves every call open": () => Buffer.alloc(0),
+  "resets every call": (id: number) => frame(FRAME.reset, 0, id, code(ERROR.cancel)),
+  "makes the server reset every call": (id: number) => frame(FRAME.windowUpdate, 0, id, code(0)),
+};
+
+for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
+  test(`a client that ${behaviour} cannot start more than the limit`, async (context) => {
+    const server = await startTestServer(context);
+    const client = await connectRaw(context, server.port);
+    let id = 1;
+    for (; id < 2 * MAX_STREAMS + 200; id += 2) {
+      client.call(id, "/test/Hang");
+      client.socket.write(nextFrame(id));
+    }
+    await until(() => answerOf(client, id - 2).reset === ERROR.refusedStream);
+    assert.equal(server.hanging.length, MAX_STREAMS);
+    for (const finish of server.hanging) finish();
+    client.call(id, "/test/Echo");
+    await until(() => answerOf(client, id).status === STATUS.ok);
+  });
+}
+
+test("a call whose window stays closed is cancelled after 10 s", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 0]]);
+  client.call(1, "/test/Big");
+  await until(() => server.received === 1);
+  timers.advance(11_000);
+  await until(() => answerOf(client, 1).reset === ERROR.cancel);
+});
+
+test("a client that opens its window byte by byte is disconnected", async (context) => {
+  const { port } = await startTestServer(context, { timers: createManualTimers() });
+  const client = await connectRaw(context, port, [[SETTING.initialWindow, LARGEST_WINDOW]]);
+  client.call(1, "/test/Big");
+  client.socket.write(Buffer.concat(Array(10_001).fill(frame(FRAME.windowUpdate, 0, 0, code(1)))));
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+});
+
+test("headers that expand, or many empty ones, fail their call alone", async (context) => {
+  const client = await connectRaw(context, (await startTestServer(context)).port);
+  // 0x40 stores a field in the table, and each 0xbe repeats it.
+  const stored = literal("a", "x".repeat(4_000)).fill(0x40, 0, 1);
+  client.call(1, "/test/Echo", undefined, stored, Buffer.alloc(10_000, 0xbe));
+  client.call(3, "/test/Echo", undefined, ...Array(1_000).fill(literal("", "")));
+  client.call(5, "/test/Echo");
+  await until(() => answerOf(client, 5).status === STATUS.ok);
+  for (const id of [1, 3]) assert.equal(answerOf(client, id).status, STATUS.resourceExhausted);
+});
+
+test("a frame that is too large ends the connection before it has arrived", async (context) => {
+  const client = await connectRaw(context, (await startTestServer(context)).port);
+  client.socket.write(frame(FRAME.data, 0, 1, Buffer.alloc(MAX_FRAME + 1)).subarray(0, 20));
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.frameSize);
 });
 
 test("floods of frames that cost nothing end the connection", async (context) => {
@@ -113,6 +160,8 @@ test("floods of frames that cost nothing end the connection", async (context) =>
     frame(FRAME.settings, 0, 0),
     frame(FRAME.priority, 0, 1, Buffer.alloc(5)),
     frame(FRAME.data, 0, 1),
+    frame(FRAME.reset, 0, 1, code(ERROR.cancel)),
+    frame(UNKNOWN_TYPE, 0, 0),
   ];
   for (const flood of floods) {
     const client = await connectRaw(context, port);

@@ -75,7 +75,7 @@ export async function startTestServer(
   const server = await startHttp2Server(
     {
       budget,
-      access: { allows: () => true },
+      access: { needsNoToken: () => true },
       authenticate: () => undefined,
       methods,
       timers: systemTimers,

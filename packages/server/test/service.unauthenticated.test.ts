@@ -1,4 +1,4 @@
-// Connections that have not authenticated get little time and little work, on every port.
+// Connections that have not authenticated get little time and may cost little, on every port.
 
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
@@ -97,8 +97,13 @@ async function start(context: TestContext, access = ACCESS, more = "") {
 
 test("a connection without a token ends after 20 s, and one with a token stays", async (context) => {
   const { timers, open, openGrpc } = await start(context);
-  const strangers = await Promise.all([open("http"), open("admin"), open("peers"), open("resp")]);
-  for (const [index, { ask }] of strangers.entries())
+  const unauthenticated = await Promise.all([
+    open("http"),
+    open("admin"),
+    open("peers"),
+    open("resp"),
+  ]);
+  for (const [index, { ask }] of unauthenticated.entries())
     assert.notEqual(await ask(index === 3 ? encode("PING") : PROBE), "closed");
   const [http, resp, grpc, watcher] = await Promise.all([
     open("http"),
@@ -111,7 +116,7 @@ test("a connection without a token ends after 20 s, and one with a token stays",
   watcher.call(1, WATCH, NOTHING);
   await until(() => [grpc, watcher].every((one) => answerOf(one, 1).body.length > 0));
   timers.advance(22_000);
-  await Promise.all(strangers.map(({ closed }) => closed));
+  await Promise.all(unauthenticated.map(({ closed }) => closed));
   await until(() => watcher.isClosed);
   assert.match(await http.ask(PROBE), /Connection: keep-alive/);
   assert.equal(await resp.ask(encode("PING")), "+PONG\r\n");
@@ -154,14 +159,14 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
       Buffer.from(`POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`),
       body,
     ]);
-  const [peer, stranger] = await Promise.all([first.open("peers"), first.open("peers")]);
-  await Promise.all([peer.ask(post(signed)), stranger.ask(post(signed.subarray(0, -1)))]);
+  const [peer, unsigned] = await Promise.all([first.open("peers"), first.open("peers")]);
+  await Promise.all([peer.ask(post(signed)), unsigned.ask(post(signed.subarray(0, -1)))]);
   first.timers.advance(22_000);
-  await stranger.closed;
+  await unsigned.closed;
   assert.match(await peer.ask(post(signed)), /^HTTP\/1.1 204.*keep-alive/s);
 });
 
-test("trap 39: a stranger that causes much work is disconnected, and a caller is not", async (context) => {
+test("trap 39: an unauthenticated client that costs much is disconnected, and a caller is not", async (context) => {
   const { service, open, openGrpc } = await start(context);
   const pings = encode("PING").repeat(3_000);
   const body = (bytes: number) =>

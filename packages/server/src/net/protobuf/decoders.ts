@@ -1,0 +1,73 @@
+// Decodes the messages of clients with protobufjs, as the files in proto/ define them.
+
+import type { Reader, Type } from "protobufjs";
+import { messageOf } from "tidegate/internal/options";
+import { loadProto, loadProtobufjs } from "./encoders.ts";
+
+/** The message of a client is invalid. The text can be sent to that client. */
+export class WireError extends Error {}
+
+/**
+ * The most fields of a message, nested ones included. A field of two bytes can become an object, so without this bound
+ * one message could expand into millions.
+ */
+export const MAX_FIELDS = 65_536;
+
+const AS_OBJECT = { longs: Number };
+
+/**
+ * Returns the decoder of a message, which throws WireError. Absent fields and empty lists are left out. Numbers beyond
+ * 2^53 are rounded, which is exact enough to reject them.
+ * @param strings "latin1" accepts any bytes, one character for each.
+ */
+export function createDecoder<Message>(
+  protoFile: string,
+  name: string,
+  strings: "utf8" | "latin1" = "utf8",
+): (bytes: Buffer) => Message {
+  let type: Type | undefined;
+  return (bytes) => {
+    type ??= loadProto(protoFile).lookupType(name);
+    const reader = createBoundedReader(bytes);
+    if (strings === "latin1")
+      reader.stringVerify = () => (reader.bytes() as Buffer).toString("latin1");
+    try {
+      return type.toObject(type.decode(reader), AS_OBJECT) as Message;
+    } catch (error) {
+      throw invalidMessage(error);
+    }
+  };
+}
+
+function createBoundedReader(bytes: Buffer): Reader {
+  const reader = loadProtobufjs().Reader.create(bytes);
+  const readTag = reader.tag;
+  let fields = 0;
+  reader.tag = () => {
+    fields += 1;
+    if (fields > MAX_FIELDS)
+      throw new RangeError(`it has more than ${MAX_FIELDS} fields; split it`);
+    return readTag.call(reader);
+  };
+  return reader;
+}
+
+/** Yields each string or nested message with this field number, still encoded. @throws WireError */
+export function* readEach(bytes: Buffer, field: number): Generator<Buffer> {
+  const lengthDelimited = 2;
+  const reader = loadProtobufjs().Reader.create(bytes);
+  try {
+    while (reader.pos < reader.len) {
+      const tag = reader.tag();
+      const [number, wireType] = [tag >>> 3, tag & 7];
+      if (number === field && wireType === lengthDelimited) yield reader.bytes() as Buffer;
+      else reader.skipType(wireType, 0, number);
+    }
+  } catch (error) {
+    throw invalidMessage(error);
+  }
+}
+
+function invalidMessage(cause: unknown): WireError {
+  return new WireError(`the message cannot be decoded: ${messageOf(cause)}`, { cause });
+}
