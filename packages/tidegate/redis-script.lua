@@ -23,11 +23,11 @@ do
     if costs then
       local stored, cost, n = values[position], 1, 1
       if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
-      local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
+      local value, isTaking, begin, storedEnd, valueEnd = stored, cost > 0, filled, nil, nil
       while true do
         local start = filled
         local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-        local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
+        local size, offset, isAllowed, oldEnd, newEnd = value and #value, #new + 1, true, 0, now
         local kept1, kept2
         if value and find(value, new, 1, true) ~= 1 then new = nil end
         while new do
@@ -55,7 +55,7 @@ do
                 break
               end
               local ends = s_2 % units > 0 and s_1 + 1 or s_1
-              if ends > old then old = ends end
+              if ends > oldEnd then oldEnd = ends end
             end
             repeat
               local untilFullUs = s_1 - now
@@ -98,7 +98,7 @@ do
               end
             end
             local ends = s_2 % units > 0 and s_1 + 1 or s_1
-            if ends > later then later = ends end
+            if ends > newEnd then newEnd = ends end
             filled, at = filled + 1, at + 4
             reply[filled] = 2 * (s_1 - now)
             if not (part == 0) then reply[filled + 1], filled = s_2, filled + 1 end
@@ -137,7 +137,7 @@ do
                 end
                 ends = s_3 > 0 and s_1 + window or 0
               until true
-              if ends > old then old = ends end
+              if ends > oldEnd then oldEnd = ends end
             end
             do
               local passed = now - s_1
@@ -161,18 +161,18 @@ do
                 us = 0
                 break
               end
-              local finish, before2, spare = s_1 + window, s_3, capacity - cost - s_2
+              local finish, before, spare = s_1 + window, s_3, capacity - cost - s_2
               if spare < 0 then
-                finish, before2, spare = finish + window, s_2, capacity - cost
-              elseif before2 <= spare or before2 * (finish - now) / window <= spare then
+                finish, before, spare = finish + window, s_2, capacity - cost
+              elseif before <= spare or before * (finish - now) / window <= spare then
                 us = 0
                 break
               end
-              local left = math.floor(spare / before2 * window)
-              while before2 * left / window > spare do
+              local left = math.floor(spare / before * window)
+              while before * left / window > spare do
                 left = left - 1
               end
-              while before2 * (left + 1) / window <= spare do
+              while before * (left + 1) / window <= spare do
                 left = left + 1
               end
               us = finish - left - now
@@ -188,7 +188,7 @@ do
               end
               ends = s_3 > 0 and s_1 + window or 0
             until true
-            if ends > later then later = ends end
+            if ends > newEnd then newEnd = ends end
             filled, at = filled + 1, at + 3
             reply[filled] = 2 * (s_1 - now)
             reply[filled + 1], filled = s_2, filled + 2
@@ -217,7 +217,7 @@ do
                 break
               end
               local ends = s_2 > 0 and s_1 + window or 0
-              if ends > old then old = ends end
+              if ends > oldEnd then oldEnd = ends end
             end
             do
               local start2 = s_1
@@ -240,7 +240,7 @@ do
               isAllowed = false
             elseif isTaking then s_2 = s_2 + cost end
             local ends = s_2 > 0 and s_1 + window or 0
-            if ends > later then later = ends end
+            if ends > newEnd then newEnd = ends end
             filled, at = filled + 1, at + 4
             reply[filled] = 2 * (s_1 - now)
             reply[filled + 1], filled = s_2, filled + 1
@@ -288,7 +288,7 @@ do
                 end
                 ends = s_4 > 0 and s_3 > latest and s_3 or latest
               until true
-              if ends > old then old = ends end
+              if ends > oldEnd then oldEnd = ends end
             end
             repeat
               if s_3 <= now then
@@ -332,7 +332,7 @@ do
               end
               ends = s_4 > 0 and s_3 > latest and s_3 or latest
             until true
-            if ends > later then later = ends end
+            if ends > newEnd then newEnd = ends end
             filled, at = filled + 1, at + 6
             reply[filled] = 2 * (s_1 - now)
             reply[filled + 1], filled = s_2, filled + 5
@@ -355,8 +355,8 @@ do
         if value and size >= offset and new then
           local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
           new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
-          if new and ends > old then old = ends end
-          if new and ends > later then later = ends end
+          if new and ends > oldEnd then oldEnd = ends end
+          if new and ends > newEnd then newEnd = ends end
         end
         if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
           filled, value = begin, nil
@@ -365,7 +365,7 @@ do
           filled, isTaking = start, false
         else
           if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
-          if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
+          if cost > 0 and (value or newEnd > now) then value, storedEnd, valueEnd = new, storedEnd or oldEnd, newEnd end
           if costs == true or costs == cost or n == #costs then break end
           cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
         end
@@ -376,8 +376,8 @@ do
           if stored and #stored == #value then
             call('SETRANGE', key, '0', value)
           elseif value then call('SET', key, value, 'KEEPTTL') end
-          local expiry = unused + -unused % 1000000
-          if before <= expiry and before > expiry - 1000000 then break end
+          local expiry = valueEnd + -valueEnd % 1000000
+          if storedEnd <= expiry and storedEnd > expiry - 1000000 then break end
           if expiry ~= lastExpiry then
             local seconds = expiry / 1000000 + 1
             lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
@@ -405,7 +405,7 @@ do
       reply[filled] = 1
       local from2, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
       local new, at, last2 = given[from2 + 1], from2 + 2, from2 + given[from2] - 1
-      local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
+      local size, offset, isAllowed, oldEnd, newEnd = value and #value, #new + 1, true, 0, now
       local since, kept1, kept2
       if number then since = 0 end
       if value and find(value, new, 1, true) ~= 1 then new = nil end
@@ -434,7 +434,7 @@ do
               break
             end
             local ends = s_2 % units > 0 and s_1 + 1 or s_1
-            if ends > old then old = ends end
+            if ends > oldEnd then oldEnd = ends end
           end
           repeat
             local untilFullUs = s_1 - now
@@ -477,7 +477,7 @@ do
             end
           end
           local ends = s_2 % units > 0 and s_1 + 1 or s_1
-          if ends > later then later = ends end
+          if ends > newEnd then newEnd = ends end
           filled, at = filled + 1, at + 4
           reply[filled] = s_1
           reply[filled + 1], filled = s_2, filled + 1
@@ -516,7 +516,7 @@ do
               end
               ends = s_3 > 0 and s_1 + window or 0
             until true
-            if ends > old then old = ends end
+            if ends > oldEnd then oldEnd = ends end
           end
           do
             local passed = now - s_1
@@ -569,7 +569,7 @@ do
             end
             ends = s_3 > 0 and s_1 + window or 0
           until true
-          if ends > later then later = ends end
+          if ends > newEnd then newEnd = ends end
           filled, at = filled + 1, at + 3
           reply[filled] = s_1
           reply[filled + 1], filled = s_2, filled + 2
@@ -598,7 +598,7 @@ do
               break
             end
             local ends = s_2 > 0 and s_1 + window or 0
-            if ends > old then old = ends end
+            if ends > oldEnd then oldEnd = ends end
           end
           do
             local start2 = s_1
@@ -624,7 +624,7 @@ do
             s_2 = s_2 + cost
           end
           local ends = s_2 > 0 and s_1 + window or 0
-          if ends > later then later = ends end
+          if ends > newEnd then newEnd = ends end
           filled, at = filled + 1, at + 4
           reply[filled] = s_1
           reply[filled + 1], filled = s_2, filled + 1
@@ -672,7 +672,7 @@ do
               end
               ends = s_4 > 0 and s_3 > latest and s_3 or latest
             until true
-            if ends > old then old = ends end
+            if ends > oldEnd then oldEnd = ends end
           end
           repeat
             if s_3 <= now then
@@ -719,7 +719,7 @@ do
             end
             ends = s_4 > 0 and s_3 > latest and s_3 or latest
           until true
-          if ends > later then later = ends end
+          if ends > newEnd then newEnd = ends end
           filled, at = filled + 1, at + 6
           reply[filled] = s_1
           reply[filled + 1], filled = s_2, filled + 5
@@ -737,10 +737,10 @@ do
       if value and size >= offset and new then
         local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
         new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
-        if new and ends > old then old = ends end
-        if new and ends > later then later = ends end
+        if new and ends > oldEnd then oldEnd = ends end
+        if new and ends > newEnd then newEnd = ends end
       end
-      local new2, later2 = new, later
+      local new2, newEnd2 = new, newEnd
       if number and new2 and isAllowed then
         local ends, resetAt, begin, finish
         repeat
@@ -790,7 +790,7 @@ do
           entries, isAdded = kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
         until true
         if ends < now + ttlUs then ends = now + ttlUs end
-        if ends > later2 then later2 = ends end
+        if ends > newEnd2 then newEnd2 = ends end
         new2 = isAdded and head .. pack('<ddd', ends, resetAt, #entries / 40) .. entries
         reply[flags], reply[filled + 1], filled = 9, since, filled + 1
         local rules = string.sub(given[from2 + 1], (find(given[from2 + 1], '@', 1, true) or 0) + 1, -2)
@@ -803,7 +803,7 @@ do
         filled = start
         break
       end
-      writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new2, later2, old
+      writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new2, newEnd2, oldEnd
     end
     for i = first, filled > start and last or 0, 3 do
       repeat
@@ -848,8 +848,8 @@ if nextKey or list and list[nextCommand] then
   local states, peeked = { nil }, {}
   local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 84 then
-      if n <= 58 then
+    if n <= 86 then
+      if n <= 59 then
         if n <= 45 then
           if n <= 37 then
             if n <= 22 then
@@ -863,13 +863,13 @@ if nextKey or list and list[nextCommand] then
                   end
                   for position = nextKey or 1, nextKey and #policyOf or 0 do
                     local costs = given[position + policyOf[position].shift]
-                    if costs then F[105](position, costs) end -- checkAny
+                    if costs then F[109](position, costs) end -- checkAny
                   end
                   local at = nextCommand
                   while list and list[at] do
                     local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
                     at = last + 3 + list[at + 2]
-                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[27] or letter == 'c' and F[137] or letter == 'e' and F[128] or letter == 'g' and F[106] or letter == 'z' and F[131] or letter == 'b' and F[107] or letter == 'u' and F[109] or F[108] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
+                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[27] or letter == 'c' and F[141] or letter == 'e' and F[132] or letter == 'g' and F[110] or letter == 'z' and F[135] or letter == 'b' and F[111] or letter == 'u' and F[113] or F[112] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
                     local levels
                     for i = first, isWatched and last or 0, 3 do
                       levels = F[75](levels, list[i]) -- addLevels
@@ -977,10 +977,10 @@ if nextKey or list and list[nextCommand] then
                 F[8] = function(state) -- writeState
                   local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
                   local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.metadata ~= policy.metadata then head, ends = F[114](state) end -- buildHead
+                  if state.metadata ~= policy.metadata then head, ends = F[118](state) end -- buildHead
                   if ledger and now < ledger.ends then
                     local entries, refunds = ledger.entries, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[125](refunds, policy) end -- refundsText
+                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[129](refunds, policy) end -- refundsText
                     tail = pack('<ddd', ledger.ends, ledger.resetAt, #entries / 40) .. entries .. refunds
                     if ends < ledger.ends then ends = ledger.ends end
                   end
@@ -1008,7 +1008,7 @@ if nextKey or list and list[nextCommand] then
                   call('PEXPIREAT', key, lastExpiryText)
                 end
                 F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.metadata.isShared and 0 or F[115](state), nil, state.policy -- blockedFor
+                  local longest, waits, policy = state.metadata.isShared and 0 or F[119](state), nil, state.policy -- blockedFor
                   local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
                   for i = 1, #limits do
                     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -1037,11 +1037,11 @@ if nextKey or list and list[nextCommand] then
                   filled = n2 + width
                   if not hasDetails then return end
                   local held = wait > 0 and state.ledger and F[40](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[74](wait), blockedUs or F[115](state) -- waitNumber, blockedFor
+                  reply[filled + 1], reply[filled + 2] = F[74](wait), blockedUs or F[119](state) -- waitNumber, blockedFor
                   filled = filled + 2
                   for i, limit in ipairs(policy.limits) do
                     local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[119](refunds[i], mark) end -- positionTaken
+                    if refunds and limit.isBucket then mark = F[123](refunds[i], mark) end -- positionTaken
                     reply[filled + 1] = F[74](waits and waits[i] or 0) -- waitNumber
                     reply[filled + 2] = units and units[i] or 0
                     reply[filled + 3] = mark
@@ -1129,7 +1129,7 @@ if nextKey or list and list[nextCommand] then
                     if units > 0 then take(limit, s, ats[i], units, permit) end
                     if taken then taken[i] = units end
                   end
-                  if state.metadata ~= policy.metadata and cost > 0 and (permit or policy.hasCounts) then F[117](state) end -- choose
+                  if state.metadata ~= policy.metadata and cost > 0 and (permit or policy.hasCounts) then F[121](state) end -- choose
                 end
               else
                 F[19] = function(key, rules, cost, first) -- partText
@@ -1174,7 +1174,7 @@ if nextKey or list and list[nextCommand] then
               end
               F[24] = function(state) -- openLedger
                 local ledger = state.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[124](state, ledger.refunds) end -- readRefunds
+                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[128](state, ledger.refunds) end -- readRefunds
                 state.ledger = ledger
                 return ledger
               end
@@ -1246,16 +1246,16 @@ if nextKey or list and list[nextCommand] then
                 if not actual or actual == cost then return end
                 local state = F[4](list[i]) -- stateOf
                 if actual > cost then return F[71](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[101](rules) -- parseLayout
+                local layout = rules == state.policy.rules and state.policy or F[105](rules) -- parseLayout
                 if not layout then return end
                 local marks, lacking = F[33](layout, cost, number, flags, from) -- readReceipt
-                if layout ~= state.policy then marks, lacking = F[103](layout, state.policy, cost, marks, lacking) end -- carryReceipt
+                if layout ~= state.policy then marks, lacking = F[107](layout, state.policy, cost, marks, lacking) end -- carryReceipt
                 F[72](state, cost - actual, at, marks, lacking) -- giveBack
               end
               F[30] = function(position, permit) -- release
                 local state = F[39](position) -- peekState
                 if not state.policy.hasPermits and state.metadata.isShared then return false end
-                if state.policy.hasPermits and F[127](state) then -- isCurrent
+                if state.policy.hasPermits and F[131](state) then -- isCurrent
                   if not F[73](state, 'release', permit) then return false end -- onPermit
                   for i = 1, #state.limits do
                     if state.limits[i].entries then state.limits[i].skip = false end
@@ -1263,7 +1263,7 @@ if nextKey or list and list[nextCommand] then
                   states[position] = state
                   return true
                 end
-                return F[126](state, 'find', permit) and F[126](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
+                return F[130](state, 'find', permit) and F[130](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
               end
               F[31] = function(number, position) -- readPart
                 local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
@@ -1494,7 +1494,7 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        elseif n <= 51 then
+        elseif n <= 52 then
           if n <= 48 then
             if n <= 46 then
               F[46] = function(limit, s, at, units, id) -- putPermit
@@ -1598,33 +1598,35 @@ if nextKey or list and list[nextCommand] then
                 end }
               end
             end
-          elseif n <= 49 then
-            F[49] = function(limit, work) -- eachOldest
-              local key, from = limit.entries, limit.skip or 0
-              while true do
-                local list2 = call('LRANGE', key, from, from + 32 - 1)
-                for i = 1, #list2 do
-                  local instant, units = unpackNumbers('<dd', list2[i])
-                  if work(instant, units) then return end
-                end
-                if #list2 < 32 then return end
-                from = from + 32
-              end
-            end
           elseif n <= 50 then
-            F[50] = function(key, instant) -- indexAt
-              local low, high = -call('LLEN', key), -1
-              while low < high do
-                local middle = math.ceil((low + high) / 2)
-                if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
-                  low = middle
-                else
-                  high = middle - 1
+            if n <= 49 then
+              F[49] = function(limit, work) -- eachOldest
+                local key, from = limit.entries, limit.skip or 0
+                while true do
+                  local list2 = call('LRANGE', key, from, from + 32 - 1)
+                  for i = 1, #list2 do
+                    local instant, units = unpackNumbers('<dd', list2[i])
+                    if work(instant, units) then return end
+                  end
+                  if #list2 < 32 then return end
+                  from = from + 32
                 end
               end
-              return high
+            else
+              F[50] = function(key, instant) -- indexAt
+                local low, high = -call('LLEN', key), -1
+                while low < high do
+                  local middle = math.ceil((low + high) / 2)
+                  if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
+                    low = middle
+                  else
+                    high = middle - 1
+                  end
+                end
+                return high
+              end
             end
-          else
+          elseif n <= 51 then
             F[51] = function(limit, s, at) -- clearLog
               s[at], s[at + 1], s[at + 2] = 0, 0, 0
               if limit.skip then
@@ -1633,9 +1635,7 @@ if nextKey or list and list[nextCommand] then
                 F[69](limit.entries) -- drop
               end
             end
-          end
-        elseif n <= 54 then
-          if n <= 52 then
+          else
             F[52] = function(limit, s, at, units, from, isJoined) -- pushEntry
               local instant, key = math.max(from, s[at + 1]), limit.entries
               local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
@@ -1650,7 +1650,9 @@ if nextKey or list and list[nextCommand] then
                 limit.renewed = true
               end
             end
-          elseif n <= 53 then
+          end
+        elseif n <= 55 then
+          if n <= 53 then
             F[53] = function() -- slidingLog
               return { width = 3, arity = 3, create = function(capacity, window, suffix)
                 return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
@@ -1734,7 +1736,7 @@ if nextKey or list and list[nextCommand] then
                 return s[at] > 0 and s[at + 1] + limit.window or 0
               end }
             end
-          else
+          elseif n <= 54 then
             F[54] = function(limit, s) -- entriesOf
               local entries = {}
               for i, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
@@ -1742,105 +1744,105 @@ if nextKey or list and list[nextCommand] then
               end
               return entries[1] and entries or { { s[2], s[1] } }
             end
-          end
-        elseif n <= 56 then
-          if n <= 55 then
+          else
             F[55] = function(limit, s, at, time2, units) -- fillLog
               if units > 0 and now - time2 < limit.window then F[52](limit, s, at, units, time2) end -- pushEntry
             end
-          else
+          end
+        elseif n <= 57 then
+          if n <= 56 then
             F[56] = function(limit, s, at) -- consumedOfWindow
               return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
             end
-          end
-        elseif n <= 57 then
-          F[57] = function() -- slidingWindow
-            return { width = 3, arity = 2, create = function(capacity, window)
-              return { kind = 'sw', capacity = capacity, window = window }
-            end, decode = function(rule, numbersIn)
-              return numbersIn(rule, '^sw,(%d+)$')
-            end, advance = function(limit, s, at)
-              local window = limit.window
-              local passed = now - s[at]
-              if passed >= window then
-                if passed < 2 * window then
-                  s[at + 2] = s[at + 1]
-                else
-                  s[at + 2] = 0
+          else
+            F[57] = function() -- slidingWindow
+              return { width = 3, arity = 2, create = function(capacity, window)
+                return { kind = 'sw', capacity = capacity, window = window }
+              end, decode = function(rule, numbersIn)
+                return numbersIn(rule, '^sw,(%d+)$')
+              end, advance = function(limit, s, at)
+                local window = limit.window
+                local passed = now - s[at]
+                if passed >= window then
+                  if passed < 2 * window then
+                    s[at + 2] = s[at + 1]
+                  else
+                    s[at + 2] = 0
+                  end
+                  s[at + 1] = 0
+                  s[at] = now - now % window
+                elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
+              end, wait = function(limit, s, at, cost)
+                local capacity = limit.capacity
+                if cost > capacity then return 2 ^ 1024 end
+                if cost == 0 then return 0 end
+                local window = limit.window
+                local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
+                if spare < 0 then
+                  finish, before, spare = finish + window, s[at + 1], capacity - cost
+                elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
+                local left = math.floor(spare / before * window)
+                while before * left / window > spare do
+                  left = left - 1
                 end
-                s[at + 1] = 0
-                s[at] = now - now % window
-              elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
-            end, wait = function(limit, s, at, cost)
-              local capacity = limit.capacity
-              if cost > capacity then return 2 ^ 1024 end
-              if cost == 0 then return 0 end
-              local window = limit.window
-              local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
-              if spare < 0 then
-                finish, before, spare = finish + window, s[at + 1], capacity - cost
-              elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
-              local left = math.floor(spare / before * window)
-              while before * left / window > spare do
-                left = left - 1
-              end
-              while before * (left + 1) / window <= spare do
-                left = left + 1
-              end
-              return finish - left - now
-            end, take = F[67], charge = function(limit, s, at, units) -- takeCount
-              local maxUnits = 4000000000000000 - F[56](limit, s, at) -- consumedOfWindow
-              s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
-            end, give = function(limit, s, at, units, takenAt)
-              local left = units
-              if takenAt >= s[at] then
-                local given2 = math.min(left, s[at + 1])
-                s[at + 1] = s[at + 1] - given2
-                if takenAt == 2 ^ 1024 then
-                  left = left - given2
-                else
-                  left = 0
+                while before * (left + 1) / window <= spare do
+                  left = left + 1
                 end
-              elseif takenAt < s[at] - limit.window then left = 0 end
-              s[at + 2] = math.max(s[at + 2] - left, 0)
-            end, consumed = F[56], unusedFrom = function(limit, s, at) -- consumedOfWindow
-              if s[at + 1] > 0 then return s[at] + 2 * limit.window end
-              return s[at + 2] > 0 and s[at] + limit.window or 0
-            end }
+                return finish - left - now
+              end, take = F[67], charge = function(limit, s, at, units) -- takeCount
+                local maxUnits = 4000000000000000 - F[56](limit, s, at) -- consumedOfWindow
+                s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
+              end, give = function(limit, s, at, units, takenAt)
+                local left = units
+                if takenAt >= s[at] then
+                  local given2 = math.min(left, s[at + 1])
+                  s[at + 1] = s[at + 1] - given2
+                  if takenAt == 2 ^ 1024 then
+                    left = left - given2
+                  else
+                    left = 0
+                  end
+                elseif takenAt < s[at] - limit.window then left = 0 end
+                s[at + 2] = math.max(s[at + 2] - left, 0)
+              end, consumed = F[56], unusedFrom = function(limit, s, at) -- consumedOfWindow
+                if s[at + 1] > 0 then return s[at] + 2 * limit.window end
+                return s[at + 2] > 0 and s[at] + limit.window or 0
+              end }
+            end
           end
-        else
+        elseif n <= 58 then
           F[58] = function(s) -- newestWindow
             return s[1], s[2]
           end
+        else
+          F[59] = function(limit, s, at, entries) -- fillWindow
+            local start, current, previous = now - now % limit.window, 0, 0
+            for _2, entry in ipairs(entries) do
+              local time2, units = unpack(entry)
+              if time2 >= start then
+                current = current + units
+              elseif now - time2 < limit.window then previous = previous + units end
+            end
+            s[at], s[at + 1], s[at + 2] = start, current, previous
+          end
         end
-      elseif n <= 71 then
-        if n <= 64 then
-          if n <= 61 then
-            if n <= 59 then
-              F[59] = function(limit, s, at, entries) -- fillWindow
-                local start, current, previous = now - now % limit.window, 0, 0
-                for _2, entry in ipairs(entries) do
-                  local time2, units = unpack(entry)
-                  if time2 >= start then
-                    current = current + units
-                  elseif now - time2 < limit.window then previous = previous + units end
-                end
-                s[at], s[at + 1], s[at + 2] = start, current, previous
-              end
-            elseif n <= 60 then
+      elseif n <= 72 then
+        if n <= 65 then
+          if n <= 62 then
+            if n <= 60 then
               F[60] = function(limit) -- unitsMax
                 return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
               end
-            else
+            elseif n <= 61 then
               F[61] = function(limit, s, at, units, used) -- overdraw
                 F[36](limit, s, at, units) -- takeBucket
                 s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
               end
-            end
-          elseif n <= 62 then
-            F[62] = function(limit, s) -- levelOf
-              local tat, ceilingAndRest, units = s[1], s[2], limit.units
-              return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
+            else
+              F[62] = function(limit, s) -- levelOf
+                local tat, ceilingAndRest, units = s[1], s[2], limit.units
+                return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
+              end
             end
           elseif n <= 63 then
             F[63] = function(limit, s, at, level) -- setLevel
@@ -1848,76 +1850,76 @@ if nextKey or list and list[nextCommand] then
               F[36](limit, s, at, units) -- takeBucket
               s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
             end
-          else
+          elseif n <= 64 then
             F[64] = function(limit, s, at, cost) -- waitForSlot
               local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
               return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
             end
-          end
-        elseif n <= 67 then
-          if n <= 65 then
+          else
             F[65] = function(_2, s, at, units) -- chargeCount
               s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
             end
-          elseif n <= 66 then
+          end
+        elseif n <= 68 then
+          if n <= 66 then
             F[66] = function(_2, s, at, units, takenAt) -- giveCount
               if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
             end
-          else
+          elseif n <= 67 then
             F[67] = function(_2, s, at, units) -- takeCount
               s[at + 1] = s[at + 1] + units
             end
-          end
-        elseif n <= 69 then
-          if n <= 68 then
+          else
             F[68] = function(_2, s, at) -- countOf
               return s[at + 1]
             end
-          else
+          end
+        elseif n <= 70 then
+          if n <= 69 then
             F[69] = function(key) -- drop
               if call('EXISTS', key) == 1 then call('DEL', key) end
             end
+          else
+            F[70] = function(limit, kind, s, at, units) -- ownUnits
+              if not (limit.soft and limit.isBucket) then return units end
+              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
+            end
           end
-        elseif n <= 70 then
-          F[70] = function(limit, kind, s, at, units) -- ownUnits
-            if not (limit.soft and limit.isBucket) then return units end
-            return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-          end
-        else
+        elseif n <= 71 then
           F[71] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[117](state) end -- choose
+            if storesChoice and state.policy.hasCounts then F[121](state) end -- choose
             local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
             for i, limit in ipairs(state.limits) do
               kinds[i].advance(limit, s, ats[i])
               kinds[i].charge(limit, s, ats[i], F[70](limit, kinds[i], s, ats[i], units)) -- ownUnits
             end
           end
-        end
-      elseif n <= 77 then
-        if n <= 74 then
-          if n <= 72 then
-            F[72] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-              local ledger = state.ledger and F[24](state) -- openLedger
-              if ledger and takenAt <= ledger.resetAt then return false end
-              local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-              for i = 1, #limits do
-                local limit, kind, at = limits[i], kinds[i], ats[i]
-                local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-                kind.advance(limit, s, at)
-                if own > 0 and ledger and limit.isBucket then
-                  local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                  local last = refunds and F[118](refunds, full) or full -- positionOf
-                  local size = kind.give(limit, s, at, own, mark and (refunds and F[120](refunds, mark) or mark) or takenAt) -- instantOf
-                  local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                  if size > 0 and not isLast then
-                    ledger.refunds = ledger.refunds or F[124](state, '') -- readRefunds
-                    F[122](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
-                  end
-                elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
-              end
-              return true
+        else
+          F[72] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
+            local ledger = state.ledger and F[24](state) -- openLedger
+            if ledger and takenAt <= ledger.resetAt then return false end
+            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+            for i = 1, #limits do
+              local limit, kind, at = limits[i], kinds[i], ats[i]
+              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+              kind.advance(limit, s, at)
+              if own > 0 and ledger and limit.isBucket then
+                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
+                local last = refunds and F[122](refunds, full) or full -- positionOf
+                local size = kind.give(limit, s, at, own, mark and (refunds and F[124](refunds, mark) or mark) or takenAt) -- instantOf
+                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
+                if size > 0 and not isLast then
+                  ledger.refunds = ledger.refunds or F[128](state, '') -- readRefunds
+                  F[126](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
+                end
+              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
             end
-          elseif n <= 73 then
+            return true
+          end
+        end
+      elseif n <= 79 then
+        if n <= 75 then
+          if n <= 73 then
             F[73] = function(state, action, permit) -- onPermit
               local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
               for i = 1, #limits do
@@ -1929,55 +1931,57 @@ if nextKey or list and list[nextCommand] then
               end
               return units, ends
             end
-          else
+          elseif n <= 74 then
             F[74] = function(wait) -- waitNumber
               return wait == 2 ^ 1024 and -1 or wait
             end
-          end
-        elseif n <= 75 then
-          F[75] = function(levels, position) -- addLevels
-            if not policyOf[position].isWatched then return levels end
-            local state = F[39](position) -- peekState
-            F[10](state, 0) -- peek
-            levels = levels or {}
-            for i, limit in ipairs(state.limits) do
-              local at, kind = state.policy.ats[i], state.policy.kinds[i]
-              local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-              F[40](state, function(instant, held) -- heldOf
-                if instant >= since then used = used - held end
-              end)
-              levels[#levels + 1] = math.max(used, 0)
-            end
-            return levels
-          end
-        elseif n <= 76 then
-          F[76] = function(levels) -- pushLevels
-            F[11]('!') -- push
-            for _2, level in ipairs(levels) do
-              F[11](level) -- push
+          else
+            F[75] = function(levels, position) -- addLevels
+              if not policyOf[position].isWatched then return levels end
+              local state = F[39](position) -- peekState
+              F[10](state, 0) -- peek
+              levels = levels or {}
+              for i, limit in ipairs(state.limits) do
+                local at, kind = state.policy.ats[i], state.policy.kinds[i]
+                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
+                F[40](state, function(instant, held) -- heldOf
+                  if instant >= since then used = used - held end
+                end)
+                levels[#levels + 1] = math.max(used, 0)
+              end
+              return levels
             end
           end
-        else
-          F[77] = function(number) -- readOldest
-            local value = number and values[number]
-            if not value or #value < 24 then return nil end
-            local since, headStart, ends = unpackNumbers('<ddd', value)
-            if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+        elseif n <= 77 then
+          if n <= 76 then
+            F[76] = function(levels) -- pushLevels
+              F[11]('!') -- push
+              for _2, level in ipairs(levels) do
+                F[11](level) -- push
+              end
+            end
+          else
+            F[77] = function(number) -- readOldest
+              local value = number and values[number]
+              if not value or #value < 24 then return nil end
+              local since, headStart, ends = unpackNumbers('<ddd', value)
+              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
+            end
           end
-        end
-      elseif n <= 80 then
-        if n <= 78 then
+        elseif n <= 78 then
           F[78] = function(waiter, part) -- yieldFor
             local id, since, headStart, ends = F[77](waiter[2 * part + 2]) -- readOldest
             if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
             return math.min(math.max(ends - 250000 - now, 5000), 100000)
           end
-        elseif n <= 79 then
+        else
           F[79] = function(waiter, part) -- isBehind
             local id, since = F[77](waiter[2 * part + 2]) -- readOldest
             return id and id ~= waiter[1] and since <= now - waiter[2]
           end
-        else
+        end
+      elseif n <= 82 then
+        if n <= 80 then
           F[80] = function(waiter, isAllowed) -- recordWaiter
             for at = 4, #waiter, 2 do
               local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
@@ -1991,16 +1995,14 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        end
-      elseif n <= 82 then
-        if n <= 81 then
+        elseif n <= 81 then
           F[81] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[111](state) -- readMetadata
+            local policy, value, position = state.policy, state.value, F[115](state) -- readMetadata
             if not position then return nil end
             local offset = position + #policy.rules + 1
             local after = offset + 8 * policy.width
             if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[100](state, position) -- carryOver
+              state.s, after = F[104](state, position) -- carryOver
             else
               state.s = F[6](policy.width, value, offset) -- readNumbers
             end
@@ -2014,97 +2016,99 @@ if nextKey or list and list[nextCommand] then
             return F[12](state, flags, delay.wait, delay.waits, nil, nil, delay.blockedUs) -- append
           end
         end
-      elseif n <= 83 then
-        F[83] = function(first, last, delays) -- joinUnits
-          local waits, blocks, isCertain = {}, {}, {}
-          local nameAt = function(i)
-            return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
-          end
-          for i = first, last, 3 do
-            local name = nameAt(i)
-            delays[i] = delays[i] or { wait = 0 }
-            waits[name] = math.max(waits[name] or 0, delays[i].wait)
-            blocks[name] = math.max(blocks[name] or 0, F[115](F[4](list[i]))) -- blockedFor, stateOf
-          end
-          for i = first, last, 3 do
-            local state, name = F[4](list[i]), nameAt(i) -- stateOf
-            local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-            if mayBlock and F[89](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
-          end
-          for i = first, last, 3 do
-            local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-            local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-            if wait > 0 and (isShadow or blockUs > 0) then
-              if blockUs > 0 and isCertain[nameAt(i)] then
-                F[116](state, blockUs) -- block
-                blockedUs = blockUs
+      elseif n <= 84 then
+        if n <= 83 then
+          F[83] = function(first, last, delays) -- joinUnits
+            local waits, blocks, isCertain = {}, {}, {}
+            local nameAt = function(i)
+              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
+            end
+            for i = first, last, 3 do
+              local name = nameAt(i)
+              delays[i] = delays[i] or { wait = 0 }
+              waits[name] = math.max(waits[name] or 0, delays[i].wait)
+              blocks[name] = math.max(blocks[name] or 0, F[119](F[4](list[i]))) -- blockedFor, stateOf
+            end
+            for i = first, last, 3 do
+              local state, name = F[4](list[i]), nameAt(i) -- stateOf
+              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
+              if mayBlock and F[89](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
+            end
+            for i = first, last, 3 do
+              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
+              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+              if wait > 0 and (isShadow or blockUs > 0) then
+                if blockUs > 0 and isCertain[nameAt(i)] then
+                  F[120](state, blockUs) -- block
+                  blockedUs = blockUs
+                end
+                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
               end
-              delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
             end
           end
+        else
+          F[84] = function(status, instant, units, ends) -- pushLongStatus
+            F[11](status) -- push
+            F[11](instant) -- push
+            F[11](units or 0) -- push
+            F[11](units and ends - now or 0) -- push
+          end
+        end
+      elseif n <= 85 then
+        F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
+          local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[34](number) -- readRecord
+          if not status then return false end
+          if ownAsked ~= asked then
+            F[11](2) -- push
+            return true
+          end
+          local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
+          for i = first, last, 3 do
+            if position >= to then break end
+            local after, _3, _4, _5, flags = F[31](number, position) -- readPart
+            position = after
+            if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
+              local own, its = F[73](F[4](list[i]), 'find', permit) -- onPermit, stateOf
+              if not own then
+                isOver = true
+              elseif its < ends then units, ends = own, its end
+            end
+          end
+          local isAllowed = not isOver and status ~= 'D'
+          if isOver or ownHash ~= hash then
+            F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
+            F[38](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
+            return true
+          end
+          F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
+          while from < to do
+            local after, _3, _4, _5, _6, numbers = F[31](number, from) -- readPart
+            for offset = numbers, after - 8, 8 do
+              F[11]((unpackNumbers('<d', values[number], offset))) -- push
+            end
+            from = after
+          end
+          return true
         end
       else
-        F[84] = function(status, instant, units, ends) -- pushLongStatus
-          F[11](status) -- push
-          F[11](instant) -- push
-          F[11](units or 0) -- push
-          F[11](units and ends - now or 0) -- push
+        F[86] = function(first, last, permit) -- answerHeld
+          local units, ends = nil, 2 ^ 1024
+          for i = first, last, 3 do
+            local own, its = nil, nil
+            if policyOf[list[i]].hasPermits then own, its = F[73](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
+            if own and its < ends then units, ends = own, its end
+          end
+          if not units then return false end
+          F[84](5, now, units, ends) -- pushLongStatus
+          F[38](nil, first, last) -- answerStanding
+          return true
         end
       end
-    elseif n <= 110 then
-      if n <= 97 then
-        if n <= 90 then
-          if n <= 87 then
-            if n <= 85 then
-              F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-                local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[34](number) -- readRecord
-                if not status then return false end
-                if ownAsked ~= asked then
-                  F[11](2) -- push
-                  return true
-                end
-                local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-                for i = first, last, 3 do
-                  if position >= to then break end
-                  local after, _3, _4, _5, flags = F[31](number, position) -- readPart
-                  position = after
-                  if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-                    local own, its = F[73](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-                    if not own then
-                      isOver = true
-                    elseif its < ends then units, ends = own, its end
-                  end
-                end
-                local isAllowed = not isOver and status ~= 'D'
-                if isOver or ownHash ~= hash then
-                  F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-                  F[38](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-                  return true
-                end
-                F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-                while from < to do
-                  local after, _3, _4, _5, _6, numbers = F[31](number, from) -- readPart
-                  for offset = numbers, after - 8, 8 do
-                    F[11]((unpackNumbers('<d', values[number], offset))) -- push
-                  end
-                  from = after
-                end
-                return true
-              end
-            elseif n <= 86 then
-              F[86] = function(first, last, permit) -- answerHeld
-                local units, ends = nil, 2 ^ 1024
-                for i = first, last, 3 do
-                  local own, its = nil, nil
-                  if policyOf[list[i]].hasPermits then own, its = F[73](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-                  if own and its < ends then units, ends = own, its end
-                end
-                if not units then return false end
-                F[84](5, now, units, ends) -- pushLongStatus
-                F[38](nil, first, last) -- answerStanding
-                return true
-              end
-            else
+    elseif n <= 113 then
+      if n <= 99 then
+        if n <= 92 then
+          if n <= 89 then
+            if n <= 87 then
               F[87] = function(state, name, window, minTotal, amount) -- addToTally
                 local ledger, paddedName = F[24](state), string.sub(name .. '        ', 1, #'        ') -- openLedger
                 local start, kept, total = now - now % window, '', minTotal
@@ -2118,92 +2122,112 @@ if nextKey or list and list[nextCommand] then
                 ledger.ends = math.max(ledger.ends, start + window)
                 return total + amount
               end
-            end
-          elseif n <= 88 then
-            F[88] = function(state, i, cost) -- recordAtLimit
-              local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
-              if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
-              local held = 0
-              F[40](state, function(instant, units) -- heldOf
-                if not kind.period or instant >= s[at] then held = held + units end
-              end)
-              if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[87](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
-              if limit.kind ~= 'sw' then return true end
-              local spent = math.max(s[at + 1] - held, 0)
-              if spent + cost > limit.capacity then return true end
-              return F[87](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
-            end
-          elseif n <= 89 then
-            F[89] = function(state, cost, waits) -- recordDenial
-              local isCertain = false
-              for i, limit in ipairs(state.limits) do
-                if waits[i] and not limit.soft and F[88](state, i, cost) then isCertain = true end -- recordAtLimit
+            elseif n <= 88 then
+              F[88] = function(state, i, cost) -- recordAtLimit
+                local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
+                if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
+                local held = 0
+                F[40](state, function(instant, units) -- heldOf
+                  if not kind.period or instant >= s[at] then held = held + units end
+                end)
+                if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[87](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
+                if limit.kind ~= 'sw' then return true end
+                local spent = math.max(s[at + 1] - held, 0)
+                if spent + cost > limit.capacity then return true end
+                return F[87](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
               end
-              return isCertain
+            else
+              F[89] = function(state, cost, waits) -- recordDenial
+                local isCertain = false
+                for i, limit in ipairs(state.limits) do
+                  if waits[i] and not limit.soft and F[88](state, i, cost) then isCertain = true end -- recordAtLimit
+                end
+                return isCertain
+              end
             end
-          else
+          elseif n <= 90 then
             F[90] = function(count) -- endOf
               local limit = count.limit
               return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
             end
-          end
-        elseif n <= 93 then
-          if n <= 91 then
+          elseif n <= 91 then
             F[91] = function(count) -- usedOf
               local limit, s = count.limit, { unpack(count.s) }
-              if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+              if limit.kind == 'sl' then
+                local units, newestAt = unpack(s)
+                return now - newestAt < limit.window and units or 0
+              end
               if limit.kind == 'cc' or not limit.kind then return 0 end
-              if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+              if limit.kind == 'cw' then
+                local _2, units, ends, _3, earlier, earlierEnds = unpack(s)
+                return (now < ends and units - earlier or 0) + (now < earlierEnds and earlier or 0)
+              end
               F[3](limit.kind).advance(limit, s, 1) -- kindOf
               return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
             end
-          elseif n <= 92 then
+          else
             F[92] = function(merged) -- mergedUnits
               local units, from, ends = unpack(merged)
               if now >= ends then return 0 end
               return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
             end
-          else
+          end
+        elseif n <= 95 then
+          if n <= 93 then
             F[93] = function(limit) -- familyOf
               if limit.kind == 'tb' then return 'bucket' end
               if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
               return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
             end
-          end
-        elseif n <= 95 then
-          if n <= 94 then
+          elseif n <= 94 then
             F[94] = function(a, b) -- hasSamePace
               return F[93](a) == F[93](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
             end
           else
-            F[95] = function(present, limits) -- keptCounts
-              local from, stays, ofUnit = {}, {}, {}
-              for i = 1, #present + #limits do
-                local isPermits = (limits[i] or present[i - #limits].limit).kind == 'cc'
-                ofUnit[isPermits] = (ofUnit[isPermits] or 0) + 1
-              end
-              for i, limit in ipairs(limits) do
-                stays[limit.id] = true
-                for _2, count in ipairs(present) do
-                  from[i] = from[i] or count.limit.id == limit.id and count or nil
-                end
-              end
-              for i, limit in ipairs(limits) do
-                for _2, count in ipairs(present) do
-                  local old = count.limit
-                  if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
-                    local _3, unnamed = string.gsub(old.id .. limit.id, '/', '')
-                    local isOnly = old.kind == 'cc' == (limit.kind == 'cc') and ofUnit[old.kind == 'cc'] == 2
-                    if isOnly and unnamed > 0 or unnamed == 1 and F[94](old, limit) then from[i] = count end -- hasSamePace
-                  end
-                end
-                if from[i] and F[93](from[i].limit) ~= F[93](limit) then from[i] = nil end -- familyOf, familyOf
-              end
-              return from
+            F[95] = function(limit) -- unitOf
+              return limit.kind == 'cc' and 'permits' or ''
             end
           end
-        elseif n <= 96 then
-          F[96] = function(limit, from) -- copyEntries
+        elseif n <= 97 then
+          if n <= 96 then
+            F[96] = function(limit) -- hasName
+              return not string.find(limit.id, '/', 1, true)
+            end
+          else
+            F[97] = function(old, limit, uses) -- isSameLimit
+              if old.id == limit.id then return true end
+              if uses.ids[old.id] > 1 or uses.ids[limit.id] > 1 then return false end
+              if F[95](old) ~= F[95](limit) or old.isOwnRule or limit.isOwnRule then return false end -- unitOf, unitOf
+              if F[96](old) and F[96](limit) then return false end -- hasName, hasName
+              if (F[96](old) or F[96](limit)) and F[94](old, limit) then return true end -- hasName, hasName, hasSamePace
+              return uses.units[F[95](limit)] == 2 -- unitOf
+            end
+          end
+        elseif n <= 98 then
+          F[98] = function(active, limits) -- keptCounts
+            local kept, uses = {}, { ids = {}, units = {} }
+            local addUse = function(limit)
+              uses.ids[limit.id] = (uses.ids[limit.id] or 0) + 1
+              uses.units[F[95](limit)] = (uses.units[F[95](limit)] or 0) + 1 -- unitOf, unitOf
+            end
+            for _2, count in ipairs(active) do
+              addUse(count.limit)
+            end
+            for _2, limit in ipairs(limits) do
+              addUse(limit)
+            end
+            for i, limit in ipairs(limits) do
+              for _2, count in ipairs(active) do
+                if F[97](count.limit, limit, uses) then -- isSameLimit
+                  if F[93](count.limit) == F[93](limit) then kept[i] = count end -- familyOf, familyOf
+                  break
+                end
+              end
+            end
+            return kept
+          end
+        else
+          F[99] = function(limit, from) -- copyEntries
             if from == limit.entries then return end
             if limit.skip then
               limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
@@ -2222,48 +2246,56 @@ if nextKey or list and list[nextCommand] then
               end
             end
           end
-        else
-          F[97] = function(count, limit, s, at) -- continueCount
-            local old = count.limit
-            if old.rule == limit.rule or limit.kind == 'cw' then
-              for n2 = 1, #count.s do
-                s[at + n2 - 1] = count.s[n2]
+        end
+      elseif n <= 106 then
+        if n <= 102 then
+          if n <= 100 then
+            F[100] = function(count, limit, s, at) -- continueCount
+              local old = count.limit
+              if old.rule == limit.rule or limit.kind == 'cw' then
+                for n2 = 1, #count.s do
+                  s[at + n2 - 1] = count.s[n2]
+                end
+              end
+              if old.rule == limit.rule then return end
+              if limit.kind == 'tb' then
+                F[63](limit, s, at, F[62](old, count.s)) -- setLevel, levelOf
+              elseif limit.kind == 'sw' then
+                F[59](limit, s, at, F[54](old, count.s)) -- fillWindow, entriesOf
+              elseif limit.kind == 'sl' then
+                F[55](limit, s, at, F[58](count.s)) -- fillLog, newestWindow
+              elseif limit.kind == 'cw' then
+                F[3]('cw').advance(limit, s, at) -- kindOf
+                F[3]('cw').move(limit, s, at) -- kindOf
               end
             end
-            if old.rule == limit.rule then return end
-            if limit.kind == 'tb' then
-              F[63](limit, s, at, F[62](old, count.s)) -- setLevel, levelOf
-            elseif limit.kind == 'sw' then
-              F[59](limit, s, at, F[54](old, count.s)) -- fillWindow, entriesOf
-            elseif limit.kind == 'sl' then
-              F[55](limit, s, at, F[58](count.s)) -- fillLog, newestWindow
-            elseif limit.kind == 'cw' then
-              F[3]('cw').advance(limit, s, at) -- kindOf
-              F[3]('cw').move(limit, s, at) -- kindOf
+          elseif n <= 101 then
+            F[101] = function(count, limit) -- overflows
+              return limit.kind == 'tb' and count.limit.rule ~= limit.rule and F[91](count) > limit.capacity -- usedOf
             end
-          end
-        end
-      elseif n <= 103 then
-        if n <= 100 then
-          if n <= 98 then
-            F[98] = function(counts, previous, limit) -- claimCount
+          else
+            F[102] = function(counts, previous, limit) -- chooseCount
               if previous and previous.id == limit.countId then
-                previous.isClaimed = true
+                previous.isReplaced = true
                 return previous
               end
-              local fullest
+              local candidates, fullest = {}, nil
               for _2, count in ipairs(counts) do
                 local isOwn = count == previous or count.limit.id == limit.id and F[93](count.limit) == F[93](limit) -- familyOf, familyOf
                 if isOwn and F[90](count) > now then -- endOf
-                  count.isClaimed = count.limit.id == limit.id
+                  candidates[#candidates + 1] = count
                   if not fullest or F[91](count) > F[91](fullest) then fullest = count end -- usedOf, usedOf
                 end
               end
-              if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and F[91](fullest) > limit.capacity then fullest.isClaimed = false end -- usedOf
+              for _2, count in ipairs(candidates) do
+                count.isReplaced = count.limit.id == limit.id and not (count == fullest and F[101](count, limit)) -- overflows
+              end
               return fullest
             end
-          elseif n <= 99 then
-            F[99] = function(metadata, inactive, merged) -- setInactive
+          end
+        elseif n <= 104 then
+          if n <= 103 then
+            F[103] = function(metadata, inactive, merged) -- setInactive
               local rankOf = function(count)
                 return count.limit.kind == 'cc' and 2 ^ 53 or F[90](count) -- endOf
               end
@@ -2282,23 +2314,23 @@ if nextKey or list and list[nextCommand] then
               end
             end
           else
-            F[100] = function(state, position) -- carryOver
-              local counts, after = F[112](state.value, position, state.key) -- readCounts
+            F[104] = function(state, position) -- carryOver
+              local counts, after = F[116](state.value, position, state.key) -- readCounts
               if not counts or #counts == 0 then return nil end
-              F[136](state.policy) -- nameLimits
-              local s, kept = {}, F[95](counts, state.limits) -- keptCounts
-              local inactive, merged = F[113](state) -- loadInactive
+              F[140](state.policy) -- nameLimits
+              local s, kept = {}, F[98](counts, state.limits) -- keptCounts
+              local inactive, merged = F[117](state) -- loadInactive
               for _2, count in ipairs(inactive) do
                 counts[#counts + 1] = count
               end
               for i, limit in ipairs(state.limits) do
-                local kind, at, count = state.policy.kinds[i], #s + 1, F[98](counts, kept[i], limit) -- claimCount
+                local kind, at, count = state.policy.kinds[i], #s + 1, F[102](counts, kept[i], limit) -- chooseCount
                 for n2 = 1, kind.width do
                   s[at + n2 - 1] = 0
                 end
-                if limit.entries then F[96](limit, count and count.limit.entries) end -- copyEntries
+                if limit.entries then F[99](limit, count and count.limit.entries) end -- copyEntries
                 if count then
-                  F[97](count, limit, s, at) -- continueCount
+                  F[100](count, limit, s, at) -- continueCount
                 elseif F[92](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
                   kind.advance(limit, s, at)
                   kind.take(limit, s, at, math.min(F[92](merged), limit.capacity)) -- mergedUnits
@@ -2306,15 +2338,15 @@ if nextKey or list and list[nextCommand] then
               end
               inactive = {}
               for _2, count in ipairs(counts) do
-                if not count.isClaimed and F[90](count) > now then inactive[#inactive + 1] = count end -- endOf
+                if not count.isReplaced and F[90](count) > now then inactive[#inactive + 1] = count end -- endOf
               end
-              F[99](state.metadata, inactive, merged) -- setInactive
+              F[103](state.metadata, inactive, merged) -- setInactive
               return s, after
             end
           end
-        elseif n <= 101 then
-          F[101] = function(rules) -- parseLayout
-            local counts = F[112](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
+        elseif n <= 105 then
+          F[105] = function(rules) -- parseLayout
+            local counts = F[116](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
             local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
             for i, count in ipairs(counts or {}) do
               local limit = count.limit
@@ -2324,38 +2356,38 @@ if nextKey or list and list[nextCommand] then
             end
             return counts and layout
           end
-        elseif n <= 102 then
-          F[102] = function(old, mark, limit) -- carryMark
+        else
+          F[106] = function(old, mark, limit) -- carryMark
             if not F[94](old, limit) then return 2 ^ 1024 end -- hasSamePace
             return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
           end
-        else
-          F[103] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[136](policy) -- nameLimits
+        end
+      elseif n <= 109 then
+        if n <= 107 then
+          F[107] = function(layout, policy, cost, marks, lacking) -- carryReceipt
+            F[140](policy) -- nameLimits
             local limits = policy.limits
-            local kept, newMarks, newLacking = F[95](layout.counts, limits), {}, {} -- keptCounts
+            local kept, newMarks, newLacking = F[98](layout.counts, limits), {}, {} -- keptCounts
             for i, limit in ipairs(limits) do
               local from = kept[i]
-              newMarks[i] = from and F[102](from.limit, marks[from.index], limit) or 0 -- carryMark
+              newMarks[i] = from and F[106](from.limit, marks[from.index], limit) or 0 -- carryMark
               newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
             end
             return newMarks, newLacking
           end
-        end
-      elseif n <= 106 then
-        if n <= 104 then
-          F[104] = function(state, held, withChoice) -- pushReplyPrefix
+        elseif n <= 108 then
+          F[108] = function(state, held, withChoice) -- pushReplyPrefix
             local chosen = withChoice and state.policy.choice == '' and state.metadata.choice or ''
-            if chosen == '' and held == 0 and F[115](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[115](state), held) .. chosen) -- push, blockedFor
+            if chosen == '' and held == 0 and F[119](state) == 0 then return end -- blockedFor
+            F[11](string.format('!%.0f %.0f ', F[119](state), held) .. chosen) -- push, blockedFor
           end
-        elseif n <= 105 then
-          F[105] = function(position, costs) -- checkAny
+        else
+          F[109] = function(position, costs) -- checkAny
             for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
               local state = (cost > 0 and F[4] or F[39])(position) -- stateOf, peekState
               local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[75](nil, position) -- addLevels
               local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[104](state, not isTaken and state.ledger and F[40](state) or 0) -- pushReplyPrefix, heldOf
+              F[108](state, not isTaken and state.ledger and F[40](state) or 0) -- pushReplyPrefix, heldOf
               if isTaken then F[18](state, cost) end -- takeFrom
               for i, limit in ipairs(state.limits) do
                 F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
@@ -2366,8 +2398,10 @@ if nextKey or list and list[nextCommand] then
               if levels then F[76](F[75](levels, position)) end -- pushLevels, addLevels
             end
           end
-        else
-          F[106] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
+        end
+      elseif n <= 111 then
+        if n <= 110 then
+          F[110] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
             local status, ends = F[34](undone) -- readRecord
             if status then F[32](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
             if number and F[85](number, i, i, '', asked, hash) then return end -- repeatAnswer
@@ -2378,21 +2412,19 @@ if nextKey or list and list[nextCommand] then
             local parts = number and F[19](state.key, state.policy.rules, 0, from) -- partText
             if number then F[20](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
           end
-        end
-      elseif n <= 108 then
-        if n <= 107 then
-          F[107] = function(i, _2, us) -- blockKey
-            F[116](F[4](list[i]), us) -- block, stateOf
+        else
+          F[111] = function(i, _2, us) -- blockKey
+            F[120](F[4](list[i]), us) -- block, stateOf
             F[38](1, i, i) -- answerStanding
           end
-        else
-          F[108] = function(i) -- peekKey
-            F[38](0, i, i, true) -- answerStanding
-          end
         end
-      elseif n <= 109 then
-        F[109] = function(i) -- readUsage
-          F[104](F[39](list[i]), 0, true) -- pushReplyPrefix, peekState
+      elseif n <= 112 then
+        F[112] = function(i) -- peekKey
+          F[38](0, i, i, true) -- answerStanding
+        end
+      else
+        F[113] = function(i) -- readUsage
+          F[108](F[39](list[i]), 0, true) -- pushReplyPrefix, peekState
           F[38](1, i, i) -- answerStanding
           F[11](0) -- push
           local count = filled
@@ -2406,37 +2438,37 @@ if nextKey or list and list[nextCommand] then
             F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
           end
         end
-      else
-        F[110] = function(state) -- ownMetadata
-          if state.metadata.isShared then state.metadata = { choice = state.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, text = '' } end
-          return state.metadata
-        end
       end
-    elseif n <= 123 then
-      if n <= 116 then
-        if n <= 113 then
-          if n <= 111 then
-            F[111] = function(state) -- readMetadata
+    elseif n <= 127 then
+      if n <= 120 then
+        if n <= 116 then
+          if n <= 114 then
+            F[114] = function(state) -- ownMetadata
+              if state.metadata.isShared then state.metadata = { choice = state.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, text = '' } end
+              return state.metadata
+            end
+          elseif n <= 115 then
+            F[115] = function(state) -- readMetadata
               local value, position = state.value, 1
               if string.sub(value, 1, 1) == '!' then
                 local head = #value > 33 and F[6](4, value, 2) -- readNumbers
                 if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local metadata = F[110](state) -- ownMetadata
+                local metadata = F[114](state) -- ownMetadata
                 position = 34 + head[4]
                 if head[1] > now then metadata.blockedUntil, metadata.blockUs = math.min(head[1], now + head[2]), head[2] end
                 if head[3] > now then metadata.inactiveUntil, metadata.text = head[3], string.sub(value, 34, position - 1) end
               end
               local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[110](state).choice = choice end -- ownMetadata
+              if choice then F[114](state).choice = choice end -- ownMetadata
               return after or position
             end
-          elseif n <= 112 then
-            F[112] = function(text, position, key) -- readCounts
+          else
+            F[116] = function(text, position, key) -- readCounts
               local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
               if not ids then return nil end
               local counts = {}
               for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[135](id), #counts + 1 -- parseLimit
+                local limit, i = F[139](id), #counts + 1 -- parseLimit
                 local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
                 if not s then return nil end
                 at = at + 8 * limit.width
@@ -2445,56 +2477,58 @@ if nextKey or list and list[nextCommand] then
               end
               return counts, at
             end
-          else
-            F[113] = function(state) -- loadInactive
-              local metadata = F[110](state) -- ownMetadata
+          end
+        elseif n <= 118 then
+          if n <= 117 then
+            F[117] = function(state) -- loadInactive
+              local metadata = F[114](state) -- ownMetadata
               if not metadata.inactive then
                 metadata.merged = #metadata.text > 24 and F[6](3, metadata.text, 1) or { 0, 0, 0 } -- readNumbers
-                metadata.inactive = F[112](metadata.text, 25, state.key) or {} -- readCounts
+                metadata.inactive = F[116](metadata.text, 25, state.key) or {} -- readCounts
               end
               return metadata.inactive, metadata.merged
             end
-          end
-        elseif n <= 114 then
-          F[114] = function(state) -- buildHead
-            local metadata, policy = state.metadata, state.policy
-            local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
-            if ends == 0 and metadata.choice == policy.choice then return policy.header, 0 end
-            local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
-            if metadata.inactive and metadata.inactiveUntil > 0 then
-              local ids, numbers = {}, ''
-              for i, count in ipairs(metadata.inactive) do
-                ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+          else
+            F[118] = function(state) -- buildHead
+              local metadata, policy = state.metadata, state.policy
+              local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
+              if ends == 0 and metadata.choice == policy.choice then return policy.header, 0 end
+              local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
+              if metadata.inactive and metadata.inactiveUntil > 0 then
+                local ids, numbers = {}, ''
+                for i, count in ipairs(metadata.inactive) do
+                  ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+                end
+                text = pack('<ddd', unpack(metadata.merged)) .. table.concat(ids, ';') .. '|' .. numbers
               end
-              text = pack('<ddd', unpack(metadata.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+              if ends > 0 then head = '!' .. pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text) .. text .. head end
+              return head, ends
             end
-            if ends > 0 then head = '!' .. pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text) .. text .. head end
-            return head, ends
           end
-        elseif n <= 115 then
-          F[115] = function(state) -- blockedFor
+        elseif n <= 119 then
+          F[119] = function(state) -- blockedFor
             local left = state.metadata.blockedUntil - now
             return left > 0 and left or 0
           end
         else
-          F[116] = function(state, us) -- block
-            local metadata = F[110](state) -- ownMetadata
+          F[120] = function(state, us) -- block
+            local metadata = F[114](state) -- ownMetadata
             if not us then
               metadata.blockedUntil, metadata.blockUs = 0, 0
             elseif now + us > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + us, us end
           end
         end
-      elseif n <= 119 then
-        if n <= 117 then
-          F[117] = function(state) -- choose
+      elseif n <= 123 then
+        if n <= 121 then
+          F[121] = function(state) -- choose
             if state.metadata.isShared then
               state.metadata = state.policy.metadata
             else
               state.metadata.choice = state.policy.choice
             end
           end
-        elseif n <= 118 then
-          F[118] = function(refunds, instant) -- positionOf
+        elseif n <= 122 then
+          F[122] = function(refunds, instant) -- positionOf
             local total = refunds.passed
             for i = 2, #refunds.list, 2 do
               total = total + refunds.list[i]
@@ -2502,15 +2536,15 @@ if nextKey or list and list[nextCommand] then
             return instant + total
           end
         else
-          F[119] = function(refunds, instant) -- positionTaken
-            local position, last = F[118](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[118](refunds, 0), {} end -- positionOf
+          F[123] = function(refunds, instant) -- positionTaken
+            local position, last = F[122](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
+            if last and last > position then refunds.passed, refunds.list = F[122](refunds, 0), {} end -- positionOf
             return position
           end
         end
-      elseif n <= 121 then
-        if n <= 120 then
-          F[120] = function(refunds, position) -- instantOf
+      elseif n <= 125 then
+        if n <= 124 then
+          F[124] = function(refunds, position) -- instantOf
             local instant, list2 = position - refunds.passed, refunds.list
             for i = 1, #list2, 2 do
               if list2[i] > position then break end
@@ -2519,13 +2553,13 @@ if nextKey or list and list[nextCommand] then
             return instant
           end
         else
-          F[121] = function(list2, index) -- removeRefund
+          F[125] = function(list2, index) -- removeRefund
             table.remove(list2, index)
             return table.remove(list2, index)
           end
         end
-      elseif n <= 122 then
-        F[122] = function(refunds, position, size) -- addRefund
+      elseif n <= 126 then
+        F[126] = function(refunds, position, size) -- addRefund
           local list2, index = refunds.list, 1
           while list2[index] and list2[index] <= position do
             index = index + 2
@@ -2533,53 +2567,53 @@ if nextKey or list and list[nextCommand] then
           table.insert(list2, index, position)
           table.insert(list2, index + 1, size)
           while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-            refunds.passed = refunds.passed + F[121](list2, 1) -- removeRefund
+            refunds.passed = refunds.passed + F[125](list2, 1) -- removeRefund
           end
           if #list2 <= 128 then return end
           local nearest = 3
           for i = 5, #list2, 2 do
             if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
           end
-          list2[nearest - 1] = list2[nearest - 1] + F[121](list2, nearest) -- removeRefund
+          list2[nearest - 1] = list2[nearest - 1] + F[125](list2, nearest) -- removeRefund
         end
       else
-        F[123] = function(policy) -- idOf
+        F[127] = function(policy) -- idOf
           policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
           return policy.id
         end
       end
-    elseif n <= 130 then
-      if n <= 126 then
-        if n <= 124 then
-          F[124] = function(state, value) -- readRefunds
+    elseif n <= 134 then
+      if n <= 130 then
+        if n <= 128 then
+          F[128] = function(state, value) -- readRefunds
             local width = (#value - 8) / 8
             local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
             while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
               local last = n2 + 1 + 2 * numbers[n2 + 1]
               local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[118](refunds, 0)) -- positionOf
+              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[122](refunds, 0)) -- positionOf
             end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[123](state.policy) then return all end -- idOf
+            if #all == #state.limits and string.sub(value, 1, 8) == F[127](state.policy) then return all end -- idOf
             all = {}
             for i = 1, #state.limits do
               all[i] = { passed = maxPassed, list = {} }
             end
             return all
           end
-        elseif n <= 125 then
-          F[125] = function(all, policy) -- refundsText
+        elseif n <= 129 then
+          F[129] = function(all, policy) -- refundsText
             local text, isAny = '', false
             for i = 1, #all do
               local passed, list2 = all[i].passed, all[i].list
               isAny = isAny or passed > 0 or #list2 > 0
               text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
             end
-            return isAny and F[123](policy) .. text or '' -- idOf
+            return isAny and F[127](policy) .. text or '' -- idOf
           end
         else
-          F[126] = function(state, action, permit) -- onAnyPermit
+          F[130] = function(state, action, permit) -- onAnyPermit
             local isHeld = state.policy.hasPermits and F[73](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.metadata.inactiveUntil > now and F[113](state) or {}) do -- loadInactive
+            for _2, count in ipairs(state.metadata.inactiveUntil > now and F[117](state) or {}) do -- loadInactive
               local isDone, units = pcall(function()
                 if count.limit.kind ~= 'cc' then return nil end
                 if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
@@ -2590,9 +2624,9 @@ if nextKey or list and list[nextCommand] then
             return isHeld
           end
         end
-      elseif n <= 128 then
-        if n <= 127 then
-          F[127] = function(state) -- isCurrent
+      elseif n <= 132 then
+        if n <= 131 then
+          F[131] = function(state) -- isCurrent
             if state.metadata ~= state.policy.metadata then return false end
             local limits, s, ats = state.policy.limits, state.s, state.policy.ats
             for i = 1, #limits do
@@ -2602,10 +2636,10 @@ if nextKey or list and list[nextCommand] then
             return true
           end
         else
-          F[128] = function(first, last, permit, hasOnlyPermits) -- extend
+          F[132] = function(first, last, permit, hasOnlyPermits) -- extend
             local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
             for i = first, last, 3 do
-              held[i] = F[126](F[39](list[i]), 'find', permit) and F[73](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
+              held[i] = F[130](F[39](list[i]), 'find', permit) and F[73](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
               if not held[i] and list[i + 1] > 0 then isWhole = false end
             end
             local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
@@ -2623,8 +2657,8 @@ if nextKey or list and list[nextCommand] then
             F[38](done and 1 or 0, first, last) -- answerStanding
           end
         end
-      elseif n <= 129 then
-        F[129] = function(limit, s, at, previous) -- clearLimit
+      elseif n <= 133 then
+        F[133] = function(limit, s, at, previous) -- clearLimit
           local kind = F[3](limit.kind) -- kindOf
           if limit.keepsPrevious and not previous then
             kind.clear(s, at)
@@ -2637,27 +2671,27 @@ if nextKey or list and list[nextCommand] then
           return nil
         end
       else
-        F[130] = function(old, state) -- keepPrevious
-          local inactive, hasTotal = F[113](state), false -- loadInactive
-          for _2, count in ipairs((F[113](old))) do -- loadInactive
-            local ends = count.limit.keepsPrevious and F[129](count.limit, count.s, 1) -- clearLimit
+        F[134] = function(old, state) -- keepPrevious
+          local inactive, hasTotal = F[117](state), false -- loadInactive
+          for _2, count in ipairs((F[117](old))) do -- loadInactive
+            local ends = count.limit.keepsPrevious and F[133](count.limit, count.s, 1) -- clearLimit
             if ends then
               inactive[#inactive + 1] = count
               state.metadata.inactiveUntil = math.max(state.metadata.inactiveUntil, ends)
             end
           end
           for n2, limit in ipairs(old.limits) do
-            if F[129](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
+            if F[133](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
           end
           if hasTotal or inactive[1] then state.s, state.metadata.choice = old.s, old.metadata.choice end
         end
       end
-    elseif n <= 133 then
-      if n <= 131 then
-        F[131] = function(i, _2, only, previous) -- reset
+    elseif n <= 137 then
+      if n <= 135 then
+        F[135] = function(i, _2, only, previous) -- reset
           local old = F[4](list[i]) -- stateOf
           if only then
-            F[129](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
+            F[133](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
             if old.limits[only].entries then F[69](old.limits[only].entries) end -- drop
             return F[38](1, i, i) -- answerStanding
           end
@@ -2665,12 +2699,12 @@ if nextKey or list and list[nextCommand] then
           ledger.resetAt, ledger.entries, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
           values[list[i]], states[list[i]] = false, nil
           F[4](list[i]).ledger = ledger -- stateOf
-          if not previous then F[130](old, F[4](list[i])) end -- keepPrevious, stateOf
+          if not previous then F[134](old, F[4](list[i])) end -- keepPrevious, stateOf
           call('DEL', KEYS[list[i]])
           F[38](1, i, i) -- answerStanding
         end
-      elseif n <= 132 then
-        F[132] = function(rule, pattern) -- numbersIn
+      elseif n <= 136 then
+        F[136] = function(rule, pattern) -- numbersIn
           local numbers = { string.match(rule, pattern) }
           for i = 1, #numbers do
             numbers[i] = tonumber(numbers[i])
@@ -2679,7 +2713,7 @@ if nextKey or list and list[nextCommand] then
           return numbers[1] and numbers
         end
       else
-        F[133] = function(limit) -- impliedId
+        F[137] = function(limit) -- impliedId
           if limit.kind == 'cw' then return F[3]('cw').impliedId(limit.rule) end -- kindOf
           if limit.kind == 'tb' then return '/1s' end
           if limit.kind == 'cc' then return '/concurrency' end
@@ -2689,35 +2723,35 @@ if nextKey or list and list[nextCommand] then
           return '/' .. limit.rule
         end
       end
-    elseif n <= 135 then
-      if n <= 134 then
-        F[134] = function(limit, text) -- named
+    elseif n <= 139 then
+      if n <= 138 then
+        F[138] = function(limit, text) -- named
           limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?(.*)')
           limit.rule = string.match(limit.countId, '[^=]*$')
-          limit.id = string.match(limit.countId, '^(.*)=') or F[133](limit) -- impliedId
+          limit.id = string.match(limit.countId, '^(.*)=') or F[137](limit) -- impliedId
           return limit
         end
       else
-        F[135] = function(text) -- parseLimit
+        F[139] = function(text) -- parseLimit
           local rule = string.match(text, '[^=~]*$')
           local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
-          local arguments = kind and kind.decode(rule, F[132]) -- numbersIn
+          local arguments = kind and kind.decode(rule, F[136]) -- numbersIn
           local limit = arguments and kind.create(0, unpack(arguments)) or nil
           if limit then
             limit.width = kind.width
           elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-          return limit and F[134](limit, text) -- named
+          return limit and F[138](limit, text) -- named
         end
       end
-    elseif n <= 136 then
-      F[136] = function(policy) -- nameLimits
+    elseif n <= 140 then
+      F[140] = function(policy) -- nameLimits
         local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
         for i = 1, nextText and #policy.limits or 0 do
-          F[134](policy.limits[i], nextText()) -- named
+          F[138](policy.limits[i], nextText()) -- named
         end
       end
     else
-      F[137] = function(first, last) -- takeOrCharge
+      F[141] = function(first, last) -- takeOrCharge
         local start = filled
         local longest, delays = F[13](first, last) -- take
         for i = first, delays and last or 0, 3 do
@@ -2740,4 +2774,4 @@ elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpa
 return reply
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 0a666aeb6c7d06d630d56a4d65df87d68fe650ff and "user_script:12", see line 12.
+-- If an error of Redis names the script d8eb6ab8ca83859eb119799cc811c0f05f5d8e2d and "user_script:12", see line 12.

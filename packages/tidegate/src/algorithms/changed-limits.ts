@@ -1,5 +1,5 @@
 // Converts the state of a key to other limits. A limit continues the count of the same limit (same-limit.ts), if both
-// are of one family. Every other count becomes inactive: it stays until it expires, in case its limit returns.
+// are of one family. Every other count becomes inactive: it stays until it expires, for an undo of the change.
 //
 //   a key has used 80 of 100 a day, and gets    the limit starts with               the 80 then
 //   150 a day                                   80                                  are in use
@@ -7,7 +7,7 @@
 //   the daily limit back                        its inactive count                  are in use
 //   a name for the limit                        80                                  are also inactive, under the old id
 //   the old id back                             the fuller of these two counts      are in use
-//   a bucket of 50 in place of one of 100       50                                  are also inactive
+//   a bucket of 50, if the 100 were a bucket    50                                  are also inactive
 //   its 17th other limit in a row               at most the units of `merged`       may be in `merged`
 //
 // Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.

@@ -138,7 +138,7 @@ export class PendingCall<Request, Answer> {
     }
   }
 
-  /** Answers a call that was never sent. */
+  /** Answers a waiting call from memory. */
   answerAlone(answer: Answer): void {
     this.#end("dropped");
     this.#resolve(answer);

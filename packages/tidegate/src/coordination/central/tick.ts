@@ -2,8 +2,8 @@
 // they count as one result for their circuit.
 //
 //   start ──────────► timeout ──────────────► last fifth ──────────► deadline
-//                     calls that may wait     "late": no call        all calls end
-//                     on are "overdue"        is sent any more
+//                     the calls that remain   "late": no call        all calls end
+//                     are "overdue"           is sent any more
 //
 // Without a queue, the timeout is the deadline. The rules: docs/design/overload.md.
 

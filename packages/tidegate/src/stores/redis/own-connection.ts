@@ -1,5 +1,10 @@
 // A connection that Tidegate opens with ioredis for a URL. Every call settles within a timeout, and is never sent
 // after it. A call that Redis may have executed is never sent again.
+//
+//   state        calls          next state
+//   connecting   wait           open, once the server answers. If the attempt fails, the waiting calls are rejected
+//   open         go at once     lost, if the server ends the socket; connecting, if ioredis closes it
+//   lost         wait           connecting, when ioredis reports the close. That is no failed attempt, so they wait on
 
 import type { Cluster, Redis } from "ioredis";
 import { isConnectTimeout, messageOf } from "../../errors.ts";
@@ -35,13 +40,11 @@ export class OwnConnection implements RedisCommands {
   readonly #clock = createSystemClock();
   #closed = false;
   #keepsProcess = true;
-  /** Whether calls are sent at once. */
-  #isOpen = false;
-  /** Whether the server has closed the connection, and no new one has been tried yet. */
-  #isLost = false;
+  #state: "connecting" | "open" | "lost" = "connecting";
   /** Attempts to connect since the last call that was answered. */
   #attempts = 0;
   #events: ConnectionEvents | undefined;
+  /** Runs after a call that may have left its usual node, so that WAIT asks the node that has the write. */
   #afterRepeat: RepeatStep | undefined;
   readonly #stopSentinels: (() => void) | undefined;
 
@@ -62,11 +65,10 @@ export class OwnConnection implements RedisCommands {
     });
     client.on("close", () => {
       // All nodes of a Cluster have closed their connections.
-      if (this.cluster && this.#isOpen) this.#events?.lost();
-      this.#isOpen = false;
+      if (this.cluster && this.#state === "open") this.#events?.lost();
       // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
-      if (!this.#isLost && !isConnectTimeout(this.#lastError)) this.#rejectWaiting();
-      this.#isLost = false;
+      if (this.#state !== "lost" && !isConnectTimeout(this.#lastError)) this.#rejectWaiting();
+      this.#state = "connecting";
     });
     if (this.cluster) {
       client.on("+node", (link) => watchSetUp(link, systemTimer));
@@ -104,9 +106,8 @@ export class OwnConnection implements RedisCommands {
     }
     endSetUp();
     const lose = () => {
-      if (!this.#isOpen) return;
-      this.#isOpen = false;
-      this.#isLost = true;
+      if (this.#state !== "open") return;
+      this.#state = "lost";
       this.#events?.lost();
     };
     // An error without a code is Tidegate's own: the server did not answer.
@@ -117,7 +118,7 @@ export class OwnConnection implements RedisCommands {
   /** A distant server needs more round trips for a connection than one call waits for. */
   async whenReady(ping: () => Promise<void>): Promise<void> {
     for (let left = CONNECTING_MS / CALL_TIMEOUT_MS - 1; ; left -= 1) {
-      const wasOpen = this.#isOpen;
+      const wasOpen = this.#state === "open";
       try {
         return await ping();
       } catch (error) {
@@ -158,27 +159,16 @@ export class OwnConnection implements RedisCommands {
     const call = createCommand(this.#Call, args, replyEncoding);
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
-    const mayStray = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
-    if (this.#isOpen) this.#client.sendCommand(call);
+    const mayLeaveNode = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
+    if (this.#state === "open") this.#client.sendCommand(call);
     else this.#waiting.add(call);
     call.atOnce = false;
-    // Redis works meanwhile.
-    const giveUp = () => {
-      // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
-      // cost the connection. The second timer also lets data be read that arrived while this process was busy.
-      if (this.#waiting.has(call)) this.#abandon(call, waitMs);
-      else {
-        cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
-          this.#abandon(call, CALL_TIMEOUT_MS);
-        });
-      }
-    };
-    const options = this.#isOpen || this.#keepsProcess ? undefined : BACKGROUND;
-    let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), giveUp, options);
+    // After the write, so that Redis works meanwhile.
+    const cancelTimeout = this.#startTimeout(call, waitMs);
     try {
       const reply = await call.promise;
       this.#attempts = 0;
-      if (mayStray || call.writes > 1)
+      if (mayLeaveNode || call.writes > 1)
         await this.#afterRepeat?.((next) => this.#sendAfter(call, next), waitMs);
       return reply;
     } catch (error) {
@@ -190,8 +180,24 @@ export class OwnConnection implements RedisCommands {
         ? connectionError(this.#lastError ?? error, this.#login)
         : error;
     } finally {
-      cancel();
+      cancelTimeout();
     }
+  }
+
+  /**
+   * A waiting call ends after `waitMs`. One that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up
+   * earlier: a slow reply must not cost the connection. Returns a function that cancels the timeout.
+   */
+  #startTimeout(call: OwnCall, waitMs: number): () => void {
+    const afterWait = () => {
+      if (this.#waiting.has(call)) return this.#abandon(call, waitMs);
+      // Even at 0 ms, this timer lets data be read that arrived while this process was busy.
+      const restMs = Math.max(CALL_TIMEOUT_MS - waitMs, 0);
+      cancel = systemTimer.after(restMs, () => this.#abandon(call, CALL_TIMEOUT_MS));
+    };
+    const options = this.#state === "open" || this.#keepsProcess ? undefined : BACKGROUND;
+    let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), afterWait, options);
+    return () => cancel();
   }
 
   /** Whether a Cluster has lost the connection to the node of a key. It then sends to any node. */
@@ -230,7 +236,7 @@ export class OwnConnection implements RedisCommands {
   }
 
   #sendWaiting(): void {
-    this.#isOpen = true;
+    this.#state = "open";
     this.#lastError = undefined;
     const calls = [...this.#waiting];
     this.#waiting.clear();

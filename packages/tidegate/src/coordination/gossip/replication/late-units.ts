@@ -1,5 +1,6 @@
 // Rule 2. Units of other nodes arrive late. Meanwhile a bucket here may have been full, and lost the refill that would
 // have replaced them. So late units are paid from that overflow first, like the excess bucket of RFC 2697.
+// allowance/allowance.ts lists the rules.
 //
 // Example: a bucket of 100 refills at 2,000/s, and a peer reports the 190 units of its last 100 ms. Charged in full,
 // they would leave a debt of 90. But the bucket here has lost 200 units of refill in that time, so it stays full.

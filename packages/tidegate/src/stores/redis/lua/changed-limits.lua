@@ -1,4 +1,6 @@
--- Converts the state of a key to other limits. Twin of algorithms/changed-limits.ts, which has the rule.
+-- Converts the state of a key to other limits. Twin of algorithms/changed-limits.ts, which has the cases.
+--
+-- A count has its `limit` and its numbers `s`. `merged` is { units, from, ends }, as MergedCount in metadata.ts.
 
 local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadInactive, levelOf,
   setLevel, newestWindow, fillWindow, entriesOf, fillLog = ...
@@ -15,9 +17,15 @@ end
 -- Returns the units in use that another limit can take over. Of logs and permits it reads the numbers alone.
 local function usedOf(count)
   local limit, s = count.limit, { unpack(count.s) }
-  if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+  if limit.kind == 'sl' then
+    local units, newestAt = unpack(s)
+    return now - newestAt < limit.window and units or 0
+  end
   if limit.kind == 'cc' or not limit.kind then return 0 end
-  if limit.kind == 'cw' then return (now < s[3] and s[2] - s[5] or 0) + (now < s[6] and s[5] or 0) end
+  if limit.kind == 'cw' then
+    local _, units, ends, _, earlier, earlierEnds = unpack(s)
+    return (now < ends and units - earlier or 0) + (now < earlierEnds and earlier or 0)
+  end
   kindOf(limit.kind).advance(limit, s, 1)
   return kindOf(limit.kind).consumed(limit, s, 1)
 end
@@ -38,30 +46,39 @@ end
 -- Whether units return under both limits in the same time. Only buckets have a period and units.
 local function hasSamePace(a, b) return familyOf(a) == familyOf(b) and a.period == b.period and a.units == b.units end
 
--- Returns, for each limit, the present count that it keeps; nil if there is none. Twin: algorithms/same-limit.ts.
-local function keptCounts(present, limits)
-  -- Permits are a unit of their own. `ofUnit` counts the limits of both lists: true for permits, false for the others.
-  local from, stays, ofUnit = {}, {}, {}
-  for i = 1, #present + #limits do
-    local isPermits = (limits[i] or present[i - #limits].limit).kind == 'cc'
-    ofUnit[isPermits] = (ofUnit[isPermits] or 0) + 1
+-- The limits of a state all have one unit, so only permits differ.
+local function unitOf(limit) return limit.kind == 'cc' and 'permits' or '' end
+
+local function hasName(limit) return not string.find(limit.id, '/', 1, true) end
+
+-- Twin of algorithms/same-limit.ts. `uses` counts how often each id and each unit is in the old and the new list.
+local function isSameLimit(old, limit, uses)
+  if old.id == limit.id then return true end
+  if uses.ids[old.id] > 1 or uses.ids[limit.id] > 1 then return false end
+  if unitOf(old) ~= unitOf(limit) or old.isOwnRule or limit.isOwnRule then return false end
+  if hasName(old) and hasName(limit) then return false end
+  if (hasName(old) or hasName(limit)) and hasSamePace(old, limit) then return true end
+  return uses.units[unitOf(limit)] == 2
+end
+
+-- Returns, for each limit, the active count that it keeps; nil if there is none.
+local function keptCounts(active, limits)
+  local kept, uses = {}, { ids = {}, units = {} }
+  local function addUse(limit)
+    uses.ids[limit.id] = (uses.ids[limit.id] or 0) + 1
+    uses.units[unitOf(limit)] = (uses.units[unitOf(limit)] or 0) + 1
   end
+  for _, count in ipairs(active) do addUse(count.limit) end
+  for _, limit in ipairs(limits) do addUse(limit) end
   for i, limit in ipairs(limits) do
-    stays[limit.id] = true
-    for _, count in ipairs(present) do from[i] = from[i] or count.limit.id == limit.id and count or nil end
-  end
-  for i, limit in ipairs(limits) do
-    for _, count in ipairs(present) do
-      local old = count.limit
-      if not (from[i] or limit.isOwnRule or old.isOwnRule or stays[old.id]) then
-        local _, unnamed = string.gsub(old.id .. limit.id, '/', '')
-        local isOnly = (old.kind == 'cc') == (limit.kind == 'cc') and ofUnit[old.kind == 'cc'] == 2
-        if isOnly and unnamed > 0 or unnamed == 1 and hasSamePace(old, limit) then from[i] = count end
+    for _, count in ipairs(active) do
+      if isSameLimit(count.limit, limit, uses) then
+        if familyOf(count.limit) == familyOf(limit) then kept[i] = count end
+        break
       end
     end
-    if from[i] and familyOf(from[i].limit) ~= familyOf(limit) then from[i] = nil end
   end
-  return from
+  return kept
 end
 
 -- Gives a limit a copy of the log or the permits in the Redis key `from`, or else none: its own Redis key may still
@@ -99,22 +116,28 @@ local function continueCount(count, limit, s, at)
   end
 end
 
--- Returns the count with which a limit goes on, if any, and marks the counts that end with that.
-local function claimCount(counts, previous, limit)
+-- Whether a new bucket is too small for a count.
+local function overflows(count, limit)
+  return limit.kind == 'tb' and count.limit.rule ~= limit.rule and usedOf(count) > limit.capacity
+end
+
+-- Returns the count that a limit continues, if any: the previous one if it fits as it is, or else the fullest of its
+-- own. Sets `isReplaced` in the counts that need not stay as inactive ones.
+local function chooseCount(counts, previous, limit)
   if previous and previous.id == limit.countId then
-    previous.isClaimed = true
+    previous.isReplaced = true
     return previous
   end
-  local fullest
+  local candidates, fullest = {}, nil
   for _, count in ipairs(counts) do
     local isOwn = count == previous or count.limit.id == limit.id and familyOf(count.limit) == familyOf(limit)
     if isOwn and endOf(count) > now then
-      count.isClaimed = count.limit.id == limit.id
+      candidates[#candidates + 1] = count
       if not fullest or usedOf(count) > usedOf(fullest) then fullest = count end
     end
   end
-  if fullest and limit.kind == 'tb' and fullest.limit.rule ~= limit.rule and usedOf(fullest) > limit.capacity then
-    fullest.isClaimed = false
+  for _, count in ipairs(candidates) do
+    count.isReplaced = count.limit.id == limit.id and not (count == fullest and overflows(count, limit))
   end
   return fullest
 end
@@ -145,7 +168,7 @@ local function carryOver(state, position)
   local inactive, merged = loadInactive(state)
   for _, count in ipairs(inactive) do counts[#counts + 1] = count end
   for i, limit in ipairs(state.limits) do
-    local kind, at, count = state.policy.kinds[i], #s + 1, claimCount(counts, kept[i], limit)
+    local kind, at, count = state.policy.kinds[i], #s + 1, chooseCount(counts, kept[i], limit)
     for n = 1, kind.width do s[at + n - 1] = 0 end
     if limit.entries then copyEntries(limit, count and count.limit.entries) end
     if count then
@@ -157,7 +180,7 @@ local function carryOver(state, position)
   end
   inactive = {}
   for _, count in ipairs(counts) do
-    if not count.isClaimed and endOf(count) > now then inactive[#inactive + 1] = count end
+    if not count.isReplaced and endOf(count) > now then inactive[#inactive + 1] = count end
   end
   setInactive(state.metadata, inactive, merged)
   return s, after

@@ -17,7 +17,7 @@ local function decideKey(from, value, cost, mode)
   local isCheck, isTaking, isHeld = mode.isCheck, mode.isTaking, mode.isHeld
   -- Each limit has several values, so a single one at the end is "watch".
   local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-  local size, offset, isAllowed, old, later = value and #value, #new + 1, true, 0, now
+  local size, offset, isAllowed, oldEnd, newEnd = value and #value, #new + 1, true, 0, now
   local since, kept1, kept2
   if isHeld then since = 0 end
   if value and find(value, new, 1, true) ~= 1 then new = nil end
@@ -37,7 +37,7 @@ local function decideKey(from, value, cost, mode)
       if kind.width == 6 and not (s[4] >= 0 and s[4] < LARGEST and s[5] >= 0 and s[5] < LARGEST and s[6] >= 0
         and s[6] < LARGEST) then new = nil break end
       local ends = kind.unusedFrom(limit, s, 1)
-      if ends > old then old = ends end
+      if ends > oldEnd then oldEnd = ends end
     end
     kind.advance(limit, s, 1)
     if kind.period == 1 and isHeld and s[1] > since then since = s[1] end
@@ -46,7 +46,7 @@ local function decideKey(from, value, cost, mode)
       kind.take(limit, s, 1, cost)
     end
     local ends = kind.unusedFrom(limit, s, 1)
-    if ends > later then later = ends end
+    if ends > newEnd then newEnd = ends end
     filled, at = filled + 1, at + (1 + kind.arity)
     if isCheck then reply[filled] = 2 * (s[1] - now) else reply[filled] = s[1] end
     if not (isCheck and limit.part == 0) then
@@ -72,10 +72,10 @@ local function decideKey(from, value, cost, mode)
     -- A ledger stays as it is. It begins with its end, see ledger.lua.
     local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
     new = ends and ends >= 0 and ends < LARGEST and new .. string.sub(value, offset)
-    if new and ends > old then old = ends end
-    if new and ends > later then later = ends end
+    if new and ends > oldEnd then oldEnd = ends end
+    if new and ends > newEnd then newEnd = ends end
   end
-  return new, isAllowed, old, later, offset, since
+  return new, isAllowed, oldEnd, newEnd, offset, since
 end
 
 -- Runs the checks of one key, and writes it once. Returns false, and does nothing, if decideKey() cannot read it,
@@ -83,10 +83,10 @@ end
 local function checkKey(from, position, costs)
   local stored, cost, n = values[position], 1, 1
   if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
-  local value, isTaking, begin, before, unused = stored, cost > 0, filled, nil, nil
+  local value, isTaking, begin, storedEnd, valueEnd = stored, cost > 0, filled, nil, nil
   while true do
     local start = filled
-    local new, isAllowed, old, later, offset = decideKey(from, value, cost, { isCheck = true, isTaking = isTaking })
+    local new, isAllowed, oldEnd, newEnd, offset = decideKey(from, value, cost, { isCheck = true, isTaking = isTaking })
     -- Holds follow the first 24 bytes of a ledger, which begins with its end.
     if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now
       and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
@@ -97,13 +97,13 @@ local function checkKey(from, position, costs)
       filled, isTaking = start, false
     else
       if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
-      if cost > 0 and (value or later > now) then value, before, unused = new, before or old, later end
+      if cost > 0 and (value or newEnd > now) then value, storedEnd, valueEnd = new, storedEnd or oldEnd, newEnd end
       if costs == true or costs == cost or n == #costs then break end
       cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
     end
   end
   if value and value ~= stored then
-    write(KEYS[position], value, unused, before, stored)
+    write(KEYS[position], value, valueEnd, storedEnd, stored)
   end
   return value ~= nil
 end
@@ -118,7 +118,7 @@ local function takeParts(first, last, starts, number)
     filled = filled + 1
     reply[filled] = 1
     local from, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-    local new, isAllowed, old, later, offset, since =
+    local new, isAllowed, oldEnd, newEnd, offset, since =
       decideKey(from, value, cost, { isCheck = false, isTaking = true, isHeld = number })
     if number and new and isAllowed then
       local ends, resetAt, begin, finish = locateEntries(value, offset)
@@ -126,7 +126,7 @@ local function takeParts(first, last, starts, number)
       local ttlUs, head = list[last + 7], value and string.sub(new, 1, offset - 1) or new
       local entries, isAdded = withHold(value, begin, finish, since, now + ttlUs, ttlUs, cost)
       if ends < now + ttlUs then ends = now + ttlUs end
-      if ends > later then later = ends end
+      if ends > newEnd then newEnd = ends end
       new = isAdded and head .. pack('<ddd', ends, resetAt, #entries / ENTRY_SIZE) .. entries
       reply[flags], reply[filled + 1], filled = TAKEN + HAS_HOLD, since, filled + 1
       local rules = string.sub(given[from + 1], (find(given[from + 1], '@', 1, true) or 0) + 1, -2)
@@ -134,7 +134,7 @@ local function takeParts(first, last, starts, number)
       parts = parts .. text
     end
     if not (new and isAllowed) then filled = start break end
-    writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, later, old
+    writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new, newEnd, oldEnd
   end
   for i = first, filled > start and last or 0, 3 do
     write(KEYS[list[i]], writes[i - first + 1], writes[i - first + 2], writes[i - first + 3], values[list[i]])
