@@ -75,3 +75,9 @@ test("statements are parsed once, and use the index although the table was empty
     "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'small' AND n_tup_ins >= 50";
   await eventually(async () => assert.deepEqual(await server.query(sql), [{ seq_tup_read: "0" }]));
 });
+
+test("writes run without the JIT, which a dropped index would start for each sweep", async (context) => {
+  await server.query(postgresSchema("jit"));
+  await server.query("ALTER TABLE tidegate.jit ADD CHECK (current_setting('jit') = 'off')");
+  assert.equal(await take(open(context, { api, table: "jit" }).limiter, "k"), "store");
+});

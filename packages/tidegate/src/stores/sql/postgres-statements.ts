@@ -16,10 +16,11 @@ const WAIT_SHARE = 0.25;
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
 /**
  * With row_security off, a policy that would hide rows causes an error instead. With enable_seqscan off, a prepared
- * statement uses the index even if it was planned while the table was nearly empty.
+ * statement uses the index even if it was planned while the table was nearly empty. If a migration has dropped an
+ * index, that setting inflates the estimated cost, and the JIT would compile the statement at each use.
  */
 const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true),
-  set_config('enable_seqscan', 'off', true)`;
+  set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`;
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
 /** A node that vanishes in the middle of a message does not count as idle. PostgreSQL has this setting from 17 on. */
 const MAX_AGE = `CASE current_setting('transaction_timeout', true)
