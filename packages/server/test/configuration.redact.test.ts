@@ -75,3 +75,7 @@ test("a private key in place of its file is not shown", async () => {
     "TIDEGATE_TLS_KEY must be the path of a PEM file, got its content",
   ]);
 });
+
+test("a parameter with an @ is hidden whole", () => {
+  assert.equal(redactText("redis://host?password=ab@cd"), "redis://***");
+});

@@ -18,7 +18,7 @@ export interface Target {
   readonly override: string | undefined;
   /** Milliseconds until other limits apply that could allow the cost; undefined if these could, or none will. */
   readonly laterMs: number | undefined;
-  /** Only if an override blocks the key: when the overrides allow it again, in microseconds; Infinity for never. */
+  /** Only with `fixed`: from when the overrides allow the key, in microseconds; Infinity for never. */
   readonly blockedUntil?: number;
   /** Whether the override has limits, but replaces and adds none. */
   readonly isUnmatched?: boolean;

@@ -1,4 +1,4 @@
-// Undoes the groups that a denied or failed list has taken.
+// Undoes the groups that a denied or failed list has taken. ports/store.ts defines receipts, records and waiters.
 
 import { type Decision, denialTtlUs, isCounted, withCrossed } from "../decisions/decision.ts";
 import { stillReached } from "../policy/crossings.ts";
@@ -21,6 +21,7 @@ export async function undoGroups(
   const deniedUs = Math.max(
     ...whole.map(({ decision }) => denialTtlUs(decision?.retryAfterMs ?? null)),
   );
+  // Each function sends its command at once, so a store receives them in this order.
   await Promise.allSettled(
     groups.flatMap((group) => [
       requeueWaiter(group, options),
@@ -28,6 +29,10 @@ export async function undoGroups(
       releasePermit(group, options),
     ]),
   );
+  correctDecisions(whole, groups);
+}
+
+function correctDecisions(whole: Group, groups: readonly TakenGroup[]): void {
   // Thresholds that stay crossed must still be reported, once: the first denial gets them.
   const crossed = whole.flatMap(({ decision }) => decision?.crossed ?? []);
   dropStaleDecisions(groups);

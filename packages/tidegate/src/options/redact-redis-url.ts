@@ -8,6 +8,9 @@ export function redactRedisUrl(url: string): string {
   const schemeEnd = url.indexOf(":") + 1;
   const from = schemeEnd + /^\/*/.exec(url.slice(schemeEnd))![0].length;
   const at = url.lastIndexOf("@");
+  // The "@" may be in the value of a parameter, such as a password.
+  const query = url.indexOf("?", from);
+  if (query >= 0 && url.lastIndexOf("=", at) > query) return `${url.slice(0, from)}***`;
   const shown = at < 0 ? url : `${url.slice(0, Math.min(from, at))}***${url.slice(at)}`;
   const parameters = shown.search(/[?#]/);
   const bare = parameters < 0 ? shown : `${shown.slice(0, parameters + 1)}***`;

@@ -53,23 +53,17 @@ export async function explain(
     request.cost = deniedCost(history.key, (await node.limiter.peek(request)).limits);
   const { policies } = node.control;
   const { revision, fileHash } = policies;
-  const { definition: options, overrides, coordination } = policies.byName.get(request.policy)!;
+  const { overrides, coordination } = policies.byName.get(request.policy)!;
   const decision = await peekAllLimits(node, request);
   const { override: pattern, plan } = decision;
   const applied = pattern === undefined ? undefined : overrides.get(pattern);
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
-  const below = plan === undefined ? { limits: choice.limits } : { plan };
-  const baseLimits = writtenLimits(request.policy, options, below);
-  const limits = writtenLimits(request.policy, options, below, applied);
-  const present = node.limiter
-    .describe(
-      request.policy,
-      request.key,
-      applied?.plan === undefined ? { plan, limits: choice.limits } : {},
-    )
-    .limits.slice(0, limits.length)
-    .map((limit, index) => ({ ...limit, definition: limits[index]! }));
+  const { baseLimits, limits, present } = readLimits(
+    node,
+    { ...asked, plan, limits: choice.limits },
+    applied,
+  );
   const recent = history && recentDenials(history, applied?.blocked ? [] : present);
   const freshness = isFixed
     ? "The override decides; no count is needed."
@@ -107,6 +101,27 @@ export async function explain(
     source,
     freshness,
   });
+}
+
+/** Returns the limits of a key as they are written, without and with its override, and as the limiter applies them. */
+function readLimits(
+  { limiter, control }: ServiceNode,
+  { policy, key, plan, limits: own }: CheckRequest & { policy: string },
+  override: Parameters<typeof writtenLimits>[3],
+) {
+  const { definition } = control.policies.byName.get(policy)!;
+  const chosen = plan === undefined ? { limits: own } : { plan };
+  const limits = writtenLimits(policy, definition, chosen, override);
+  const described = limiter.describe(
+    policy,
+    key,
+    override?.plan === undefined ? { plan, limits: own } : {},
+  );
+  // Both lists have the same order. An entry without a written limit is left out.
+  const present = described.limits
+    .slice(0, limits.length)
+    .map((limit, index) => ({ ...limit, definition: limits[index]! }));
+  return { baseLimits: writtenLimits(policy, definition, chosen), limits, present };
 }
 
 /** A denial on credit has only the limit that denies, so the other limits are read from the store. */

@@ -1,6 +1,12 @@
 -- Converts the state of a key to other limits. Twin of algorithms/changed-limits.ts, which has the cases.
 --
 -- A count has its `limit` and its numbers `s`. `merged` is { units, from, ends }, as MergedCount in metadata.ts.
+--
+--   limit.kind     tb bucket, fw, sw and cw fixed, sliding and calendar window, sl sliding log, cc concurrency
+--   limit.id       its name, or else its unit and period
+--   limit.rule     its algorithm with its window or rate. Under equal rules, the numbers mean the same
+--   count.id       the id with the rule, as stored. A limit has it as `countId`
+--   limit.entries  the Redis key of its log or permits. In a peek, `skip` is set, and that key must not change
 
 local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadInactive, levelOf,
   setLevel, newestWindow, fillWindow, entriesOf, fillLog = ...
@@ -199,6 +205,7 @@ local function parseLayout(rules)
   return counts and layout
 end
 
+-- A mark tells a refund when its units were taken. It is void at another pace, and negated if a calendar has moved.
 local function carryMark(old, mark, limit)
   if not hasSamePace(old, limit) then return NEVER end
   return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
