@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { redactText } from "tidegate-schema";
 import { fc } from "tidegate-test-support/fast-check";
+import { redactRedisUrl } from "../../tidegate/src/options/redact-redis-url.ts";
 import { VARIABLES } from "../src/configuration.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 
@@ -77,5 +78,6 @@ test("a private key in place of its file is not shown", async () => {
 });
 
 test("a parameter with an @ is hidden whole", () => {
-  assert.equal(redactText("redis://host?password=ab@cd"), "redis://***");
+  for (const redact of [redactText, redactRedisUrl])
+    assert.equal(redact("redis://host?password=ab@cd"), "redis://***");
 });
