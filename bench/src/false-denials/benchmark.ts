@@ -13,6 +13,7 @@ const CONTENDERS: Record<string, Omit<ConfigurationOptions, "limits">> = {
   central: {},
   hybrid: { coordination: "hybrid" },
   gossip: { coordination: "gossip" },
+  "gossip, maxOvershoot 0.25": { coordination: "gossip", maxOvershoot: 0.25 },
   "Redis is down: allow": { onStoreFailure: "allow" },
   "Redis is down: local": { onStoreFailure: "local" },
   "Redis is down: share": { onStoreFailure: "share" },
