@@ -27,7 +27,7 @@ interface Prepared {
 type Prepare = (req: IncomingMessage, res: ServerResponse) => Prepared;
 
 const limiter = createLimiter({
-  policies: { api: { limits: [fixedWindow({ limit: LIMIT, window: WINDOW_MS })] } },
+  policies: { api: { limits: [fixedWindow({ limit: LIMIT, window: `${WINDOW_MS}ms` })] } },
 });
 let waiting = 0;
 let batch = Promise.withResolvers<void>();

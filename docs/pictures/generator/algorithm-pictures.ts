@@ -51,21 +51,21 @@ const SUBJECTS: readonly Subject[] = [
     name: "fixed-window",
     title: "Fixed window",
     written: `fixedWindow({ limit: ${LIMIT}, window: "${window}" })`,
-    limit: fixedWindow({ limit: LIMIT, window: WINDOW_MS }),
+    limit: fixedWindow({ limit: LIMIT, window: `${WINDOW_MS}ms` }),
     windows: ALIGNED,
   },
   {
     name: "sliding-window",
     title: "Sliding window",
     written: `slidingWindow({ limit: ${LIMIT}, window: "${window}" }), as a limit above 20 is counted`,
-    limit: slidingWindow({ limit: LIMIT, window: WINDOW_MS }),
+    limit: slidingWindow({ limit: LIMIT, window: `${WINDOW_MS}ms` }),
     windows: ALIGNED,
   },
   {
     name: "sliding-log",
     title: "Sliding log",
     written: `slidingLog({ limit: ${LIMIT}, window: "${window}" })`,
-    limit: slidingLog({ limit: LIMIT, window: WINDOW_MS }),
+    limit: slidingLog({ limit: LIMIT, window: `${WINDOW_MS}ms` }),
     windows: [],
   },
   {
@@ -87,7 +87,7 @@ const SUBJECTS: readonly Subject[] = [
     name: "concurrency",
     title: "Concurrency",
     written: `concurrency({ limit: ${LIMIT}, ttl: "${window}" })`,
-    limit: concurrency({ limit: LIMIT, ttl: WINDOW_MS }),
+    limit: concurrency({ limit: LIMIT, ttl: `${WINDOW_MS}ms` }),
     windows: [],
   },
 ];

@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { load, rejected } from "./config/support.ts";
 
 const DURATION = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
-const WITH_UNIT = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
 const NAME = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';
 const RATE = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
@@ -103,7 +102,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "window without unit",
     limit("{ algorithm: fixed-window, limit: 1, window: 3600 }"),
-    `1:74: ${L}.window must be ${WITH_UNIT}, got 3600`,
+    `1:74: ${L}.window must be a duration with its unit, such as "3600s" or "3600ms", got 3600`,
   ],
   [
     "window of 0",

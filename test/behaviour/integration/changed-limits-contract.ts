@@ -24,11 +24,11 @@ import {
 const MIDNIGHT_US = Date.UTC(2026, 2, 1) * 1_000;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
-const sliding = (limit: number, window: string | number) => slidingWindow({ limit, window });
-const fixed = (limit: number, window: string | number) => fixedWindow({ limit, window });
-const fromFirst = (limit: number, window: string | number) =>
-  fixedWindow({ limit, window, start: "first-request" });
-const log = (limit: number, window: number) => slidingLog({ limit, window });
+const sliding = (limit: number, ms: number) => slidingWindow({ limit, window: `${ms}ms` });
+const fixed = (limit: number, ms: number) => fixedWindow({ limit, window: `${ms}ms` });
+const fromFirst = (limit: number, ms: number) =>
+  fixedWindow({ limit, window: `${ms}ms`, start: "first-request" });
+const log = (limit: number, ms: number) => slidingLog({ limit, window: `${ms}ms` });
 const bucket = (capacity: number, ms: number) =>
   tokenBucket({ capacity, refill: `${capacity}/${ms}ms` });
 const WINDOWS = [sliding, fixed, fromFirst, log];
@@ -95,7 +95,7 @@ function idsContract(openStore: OpenStore): void {
   for (const kind of [sliding, bucket]) {
     test(`a request's 10 a day become 25, beside a rule for the minute: ${kind.name}`, async () => {
       const { send } = await openKey(openStore);
-      const choose = chooserOf([fixed(100, "1h")]);
+      const choose = chooserOf([fixed(100, HOUR)]);
       const allowed = [];
       for (const limit of [kind(10, DAY), kind(5, MINUTE), kind(25, DAY)])
         allowed.push(await send([choose({ limits: [limit] })], { count: 26, from: 12 * HOUR }));
@@ -226,9 +226,9 @@ function lockoutContract(openStore: OpenStore): void {
   test("after a sliding 10 a day was 50 for an hour, a key is served 25 hours later", async () => {
     for (const from of [0, 9 * HOUR, 22 * HOUR]) {
       const { check } = await openKey(openStore);
-      const usual = policyOf(sliding(10, "1d"));
+      const usual = policyOf(sliding(10, DAY));
       await check(from, usual);
-      await check(from, policyOf(sliding(50, "1d")), 20);
+      await check(from, policyOf(sliding(50, DAY)), 20);
       assert.equal((await check(from + HOUR, usual, 1, false)).allowed, false);
       assert.equal((await check(from + 25 * HOUR, usual)).allowed, true);
     }
@@ -236,7 +236,7 @@ function lockoutContract(openStore: OpenStore): void {
 
   test("a key under plans of 10 and of 100 a minute gets its 4 a minute", async () => {
     const { send } = await openKey(openStore);
-    const choose = chooserOf([sliding(10, "1m")], { pro: [sliding(100, "1m")] });
+    const choose = chooserOf([sliding(10, MINUTE)], { pro: [sliding(100, MINUTE)] });
     assert.equal(
       await send([choose({}), choose({ plan: "pro" })], { count: 240, every: 15_000 }),
       240,
@@ -245,7 +245,7 @@ function lockoutContract(openStore: OpenStore): void {
 
   test("in a rolling deployment from 10/s to 30/s, a key gets its 6/s", async () => {
     const { send } = await openKey(openStore);
-    const policies = [10, 30].map((limit) => policyOf(sliding(limit, "1s")));
+    const policies = [10, 30].map((limit) => policyOf(sliding(limit, 1_000)));
     assert.equal(await send(policies, { count: 80, every: 167 }), 80);
   });
 

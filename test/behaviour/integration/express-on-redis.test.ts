@@ -23,7 +23,7 @@ const PACE_MS = 60;
 const TTL_MS = 3_300;
 const policies = {
   mail: { limits: [leakyBucket({ rate: `1/${PACE_MS}ms`, queue: 9 })] },
-  exports: { limits: [concurrency({ limit: 2, ttl: TTL_MS })] },
+  exports: { limits: [concurrency({ limit: 2, ttl: `${TTL_MS}ms` })] },
   orders: { limits: [fixedWindow({ limit: 5, window: "36500d" })] },
 };
 

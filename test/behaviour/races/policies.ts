@@ -68,10 +68,10 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: AGE })] },
   contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: AGE })] },
   held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
-  expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: TTL_MS })] },
+  expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: `${TTL_MS}ms` })] },
   guarded: {
-    limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })],
-    plans: { pro: [concurrency({ limit: LIMITS.guarded + 1, ttl: TTL_MS })] },
+    limits: [concurrency({ limit: LIMITS.guarded, ttl: `${TTL_MS}ms` })],
+    plans: { pro: [concurrency({ limit: LIMITS.guarded + 1, ttl: `${TTL_MS}ms` })] },
   },
 };
 

@@ -50,8 +50,8 @@ export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: pars
 export interface WindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
   /** Units per window. 0 denies every request that needs one. */
   readonly limit: number;
-  /** A duration such as "60s" or "15m". A number means milliseconds, and is rejected below 1,000. */
-  readonly window: string | number;
+  /** A duration such as "60s" or "15m". A bare number is rejected. */
+  readonly window: string;
 }
 
 export const WINDOW_OPTIONS = {

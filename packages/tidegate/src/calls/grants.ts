@@ -74,9 +74,6 @@ function readTime(field: string, value: GrantOptions["at"]): number | undefined 
   if (value === undefined) return undefined;
   const us = readInstant(field, value);
   if (!Number.isSafeInteger(us)) throw optionError(field, "before the year 2255", value);
-  // Payment providers count in seconds. Read as milliseconds, they would grant for a month of 1970.
-  if (typeof value === "number" && value >= 1e9 && value < 1e10)
-    throw optionError(field, "in milliseconds", value, "multiply seconds by 1,000");
   return us;
 }
 

@@ -71,16 +71,11 @@ export function parseDuration(field: FieldName, value: unknown): number {
   throw optionError(field, EXPECTED, value, remark);
 }
 
-/** Parses the duration of a limit or a block. Unlike a timeout, it needs a unit if it is shorter than a second. */
+/** Parses the duration of a limit or of `blockFor`. It needs a unit, because other limiters take seconds here. */
 export function parseLimitDuration(field: FieldName, value: unknown): number {
   const milliseconds = parseDuration(field, value);
-  if (mayMeanSeconds(value)) throw optionError(field, suggestUnits(value), value);
+  if (typeof value === "number") throw optionError(field, suggestUnits(value), value);
   return milliseconds;
-}
-
-/** Other limiters take seconds, so `60` probably means a minute. As 60 ms, it would hardly limit anybody. */
-export function mayMeanSeconds(value: unknown): value is number {
-  return typeof value === "number" && value > 0 && value < 1_000;
 }
 
 export function suggestUnits(value: number): string {

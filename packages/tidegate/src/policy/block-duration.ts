@@ -1,12 +1,7 @@
 // Reads the duration of `block`. A length that the application chose applies in full. A time from the header of another
 // API has a bound, because one wrong header would otherwise stop all workers for years.
 
-import {
-  MAX_DURATION_MS,
-  mayMeanSeconds,
-  readDuration,
-  suggestUnits,
-} from "../options/duration.ts";
+import { MAX_DURATION_MS, readDuration, suggestUnits } from "../options/duration.ts";
 import { FIRST_UNIX_MS, readHeaderTime, roundWait, splitHeader } from "../options/header-time.ts";
 import { show } from "../options/problem.ts";
 import { requestError } from "./request.ts";
@@ -22,7 +17,9 @@ export function readBlockMs(
   clock: { now(): number },
   warn: (warning: ReturnType<typeof shortened>) => void,
 ): number {
-  if (mayMeanSeconds(duration)) throw requestError("duration", suggestUnits(duration), duration);
+  // Other limiters take seconds, so `60` probably means a minute.
+  if (typeof duration === "number" && duration > 0 && duration < 1_000)
+    throw requestError("duration", suggestUnits(duration), duration);
   const nowMs = clock.now() / 1_000;
   const lengthMs = readLength(duration);
   // Code that takes a Unix time for a wait arrives at the time since 1970.

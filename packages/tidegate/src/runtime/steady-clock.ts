@@ -20,6 +20,8 @@ export function validateClock(field: string, clock: Clock | undefined): void {
   if (Math.abs((now as number) / Date.now() - 1) < 0.01) {
     throw optionError(field, expected, now, "milliseconds");
   }
+  if (now !== 0 && Math.abs((now as number) - Date.now() / 1_000) < 2)
+    throw optionError(field, expected, now, "seconds");
 }
 
 /**

@@ -133,9 +133,9 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
 });
 
 const LARGE: [string, Limit, number][] = [
-  ["fixed window", fixedWindow({ limit: MAX_UNITS, window: CENTURY_MS }), 36_500],
-  ["sliding window", slidingWindow({ limit: MAX_UNITS, window: CENTURY_MS }), 2 * 36_500],
-  ["sliding log", slidingLog({ limit: 1_000_000, window: CENTURY_MS }), 36_500],
+  ["fixed window", fixedWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 36_500],
+  ["sliding window", slidingWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 2 * 36_500],
+  ["sliding log", slidingLog({ limit: 1_000_000, window: `${CENTURY_MS}ms` }), 36_500],
   ["calendar window", calendarWindow({ limit: MAX_UNITS, per: "month" }), 31],
 ];
 

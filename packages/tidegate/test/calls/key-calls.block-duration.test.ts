@@ -111,10 +111,18 @@ test("a block without a valid time is rejected", async () => {
     await assert.rejects(create().block(request, duration as never), { field: "duration" });
 });
 
-test("a bare number below 1,000 is rejected as the duration of a block or a limit", async () => {
+test("a bare number below 1,000 is rejected as the duration of a block", async () => {
+  await assert.rejects(
+    create().block(request, 999),
+    /duration must be .* "999s" or "999ms", got 999/,
+  );
+  await create().block(request, "999ms");
+  await create().block(request, 1_000);
+});
+
+test("any bare number is rejected as the duration of a limit or of blockFor", () => {
   const limits = [fixedWindow({ limit: 1, window: "1s" })];
-  const uses: [string, (duration: string | number) => unknown][] = [
-    ["duration", (duration) => create().block(request, duration)],
+  const uses: [string, (duration: string) => unknown][] = [
     ["blockFor", (blockFor) => create().setPolicy("api", { limits, blockFor })],
     ["window", (window) => fixedWindow({ limit: 1, window })],
     ["window", (window) => slidingWindow({ limit: 1, window })],
@@ -123,9 +131,8 @@ test("a bare number below 1,000 is rejected as the duration of a block or a limi
     ["for", (duration) => burst({ rate: "1000/s", upTo: "2000/s", for: duration })],
   ];
   for (const [field, use] of uses) {
-    const message = new RegExp(`${field} must be .* "999s" or "999ms", got 999`);
-    await assert.rejects(async () => use(999), { message });
-    await use("999ms");
-    await use(1_000);
+    const message = new RegExp(`${field} must be .* "3600s" or "3600ms", got 3600`);
+    assert.throws(() => use(3_600 as never), { message });
+    use("3600ms");
   }
 });

@@ -100,12 +100,12 @@ const table: Rejected[] = [
   ],
   [
     "window 0",
-    () => fixedWindow({ limit: 1, window: 0 }),
+    () => fixedWindow({ limit: 1, window: 0 as never }),
     `window must be ${DURATION}, from 1ms to 36500d in whole milliseconds, got 0`,
   ],
   [
     "window fraction",
-    () => fixedWindow({ limit: 1, window: 0.5 }),
+    () => fixedWindow({ limit: 1, window: 0.5 as never }),
     `window must be ${DURATION}, from 1ms to 36500d in whole milliseconds, got 0.5`,
   ],
   [

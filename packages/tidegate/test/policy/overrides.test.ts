@@ -346,6 +346,8 @@ test("invalid overrides are rejected by name", () => {
     [[{ ...good, until: "2026-01-01" }], "policies.api.overrides[0].until"],
     [[{ ...good, until: "2026-01-01T00:00:00" }], "policies.api.overrides[0].until"],
     [[{ ...good, until: "2026-02-30T00:00:00Z" }], "policies.api.overrides[0].until"],
+    [[{ ...good, until: 1_800_000_000 }], "policies.api.overrides[0].until"],
+    [[{ ...good, until: 253_402_300_799 }], "policies.api.overrides[0].until"],
     [[{ ...good, until: -1 }], "policies.api.overrides[0].until"],
     [[{ ...good, expires: 5 }], "policies.api.overrides[0].expires"],
   ];

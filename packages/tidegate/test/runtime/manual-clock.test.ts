@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, createLimiter, manualClock } from "tidegate";
 
-test("a manual clock starts at a date or at milliseconds, and rejects microseconds", () => {
+test("a manual clock starts at a date or at milliseconds, and rejects other units", () => {
   const date = new Date("2026-03-31T23:59:59Z");
   for (const start of [date, date.getTime()])
     assert.equal(manualClock(start).now(), 1_000 * date.getTime());
-  for (const start of [1_000 * date.getTime(), -1, new Date("never")])
+  for (const start of [1_000 * date.getTime(), date.getTime() / 1_000, -1, new Date("never")])
     assert.throws(() => manualClock(start), { code: "INVALID_OPTION", field: "start" });
 });
 

@@ -51,6 +51,7 @@ test("a clock in another unit is rejected", () => {
     "clock must be a clock in whole microseconds, such as { now: () => 1_000 * Date.now() }, got ";
   for (const [now, got] of [
     [() => Date.now(), /^\d{13} \(milliseconds\)$/],
+    [() => Math.round(Date.now() / 1_000), /^\d{10} \(seconds\)$/],
     [() => Date.now() + 0.5, /^\d{13}\.5$/],
     [() => process.hrtime.bigint(), /^\d+n$/],
     [() => new Date(0), /^"1970-01-01T00:00:00.000Z"$/],

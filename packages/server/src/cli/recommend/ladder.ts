@@ -75,7 +75,7 @@ export async function replayLadder(
     report,
   }: { steps: readonly number[]; limitOf: (units: number) => Limit; report: ReportProgress },
 ): Promise<Rung[]> {
-  const clock = manualClock(log.startMs);
+  const clock = manualClock(new Date(log.startMs));
   const trials = [...new Set(steps)]
     .sort((a, b) => b - a)
     .map((units) => {

@@ -143,7 +143,7 @@ test("a batch of more than 1,000 is rejected", async (context) => {
 
 test("money in billionths: costs and limits above 2^32 are exact over gRPC and HTTP", async (context) => {
   const dollars = (count: number) => count * 1_000_000_000;
-  const limits = [slidingWindow({ limit: dollars(900_000), window: CENTURY_MS })];
+  const limits = [slidingWindow({ limit: dollars(900_000), window: `${CENTURY_MS}ms` })];
   const { grpc, http } = await startTestService(context, { policies: { money: { limits } } });
   const asked = { policy: "money", key: "org:7" };
   const first = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });

@@ -11,8 +11,8 @@ export interface BurstOptions<Unit extends string = string> extends NamedOptions
   readonly rate: string;
   /** Rate during a burst, such as "150/s". */
   readonly upTo: string;
-  /** Length of a burst, such as "5s". A number means milliseconds. */
-  readonly for: string | number;
+  /** Length of a burst, such as "5s". */
+  readonly for: string;
   /** Prefix of the two limits' names. Without it, the first has no name, and the second is called "peak". */
   readonly name?: string | undefined;
 }

@@ -15,8 +15,8 @@ import type { ConcurrencyLimit } from "./arithmetic.ts";
 export interface ConcurrencyOptions<Unit extends string = string> extends NamedOptions<Unit> {
   /** Units that may be held at once, from 0 to 1,000,000. */
   readonly limit: number;
-  /** Time until a permit expires unless it is extended, such as "30s". A number means milliseconds. */
-  readonly ttl: string | number;
+  /** Time until a permit expires unless it is extended, such as "30s". */
+  readonly ttl: string;
 }
 
 export const CONCURRENCY = defineAlgorithm({
