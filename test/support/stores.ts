@@ -9,7 +9,7 @@ export type { LocalStore, SharedStore, StoreProtocol };
 export type TestStore = StoreProtocol & AnyStore;
 export type SharedTestStore = RemoteStore & SharedStore;
 /** The members that each stand-in writes by itself. */
-export type StandIn = Omit<StoreProtocol, "use"> & Partial<RemoteStore>;
+export type StandIn = StoreProtocol & Partial<RemoteStore>;
 
 /** Returns the store behind a handle. Its own methods have no timeout and no fallback. */
 export function protocolOf(handle: Store): TestStore {
@@ -27,7 +27,6 @@ export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
     busyAnswers: 0,
     connecting() {},
     nodeOf: () => "",
-    use() {},
   };
   for (const [name, value] of Object.entries(defaults)) Object(store)[name] ??= value;
   const remote = store as T & RemoteStore;
@@ -42,7 +41,6 @@ export function asLocal<T extends StandIn>(store: T): T & LocalStore {
   const local = store as unknown as LocalStore;
   const defaults: Partial<LocalStore> = {
     isShared: false,
-    use() {},
     checkNow: (part) => local.check(part),
     takeNow: (parts) => local.run({ kind: "take", parts }),
   };

@@ -43,7 +43,6 @@ export async function simulateStore(): Promise<DistantStore> {
             return { ...outcome, decision: fromStore(outcome.decision), decisions };
           }),
         announce: (node, _, roster) => call(() => [[roster, nodes.add(node).size] as const]),
-        split: (parts) => [parts],
         ping: () => call(() => {}),
         attach() {},
         detach() {},

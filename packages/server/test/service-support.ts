@@ -242,7 +242,6 @@ export function createManualStore(): ManualStore {
     run: async () => {
       throw new Error("only checks are asked for");
     },
-    split: (parts) => [parts],
     attach: () => undefined,
     detach() {
       this.released += 1;

@@ -63,7 +63,6 @@ export function inRedis(server: () => RedisServer) {
       check: (part) => send(() => redis.check(part)),
       peek: (part) => send(() => redis.peek(part)),
       run: (command) => send(() => redis.run(command)),
-      split: (parts) => [parts],
       ping() {},
       attach() {},
       detach() {},

@@ -171,7 +171,6 @@ export function connect(
     busyAnswers: 0,
     connecting: () => undefined,
     nodeOf: () => "",
-    use() {},
     executedUs: () => connection.executedUs,
     check: (part) => {
       store.keyUpdates += 1;
@@ -193,7 +192,6 @@ export function connect(
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
     },
-    split: (parts) => [parts],
     ping: () => connection.call(() => {}),
     announce: (limiter, ttlMs, roster) =>
       connection.call(() => store.announce(limiter, ttlMs, roster)),

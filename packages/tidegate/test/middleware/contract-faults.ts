@@ -16,7 +16,6 @@ export function failingStore(fault: Error): SharedTestStore {
     peek: () => Promise.reject(fault),
     ping: () => Promise.reject(fault),
     run: () => Promise.reject(fault),
-    split: (parts) => [parts],
     attach() {},
     detach() {},
   });

@@ -188,7 +188,6 @@ describe("rateLimit on Express", () => {
           },
           ping() {},
           run: () => assert.fail("only checks are asked for"),
-          split: (parts) => [parts],
           attach() {},
           detach() {},
         }),

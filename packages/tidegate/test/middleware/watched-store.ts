@@ -38,7 +38,7 @@ export function watchStore(store: TestStore): WatchedStore {
     check: (part) => pass("check", () => store.check(part) as Decision | Promise<Decision>),
     peek: (part) => pass("check", () => store.peek(part) as Decision | Promise<Decision>),
     run: (work) => pass(work.kind, () => store.run(work)),
-    split: (parts) => store.split(parts),
+    split: (parts) => store.split?.(parts) ?? [parts],
     ping: () => store.ping(),
     attach: (telemetry) => store.attach(telemetry),
     detach: (telemetry) => store.detach(telemetry),

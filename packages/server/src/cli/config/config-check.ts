@@ -7,7 +7,7 @@ import { systemTimers, within } from "tidegate-control/base";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
 import { toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
-import { reportProblems, reportWarnings } from "../report-problems.ts";
+import { failWithProblems, reportWarnings } from "../report-problems.ts";
 import {
   describeAccess,
   describePeers,
@@ -18,7 +18,7 @@ import {
 
 const PING_MS = 10_000;
 
-/** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
+/** Checks the file together with the environment variables, as `serve` does. */
 export async function checkConfig(
   file: string,
   { ping }: { readonly ping?: true },
@@ -26,10 +26,7 @@ export async function checkConfig(
 ): Promise<number> {
   const { environment, directory, stdout } = context;
   const loaded = await loadConfiguration({ file, environment, directory });
-  if ("problems" in loaded) {
-    reportProblems(loaded, context);
-    return EXIT.unusable;
-  }
+  if ("problems" in loaded) failWithProblems(loaded, context);
   reportWarnings(loaded.warnings, context.stderr);
   const { configuration, variables } = loaded;
   if (ping) await pingRedis(configuration);

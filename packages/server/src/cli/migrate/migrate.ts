@@ -19,7 +19,7 @@ import { Database, type Owner } from "../../node/database/database.ts";
 import { pathsIn } from "../../node/database/database-paths.ts";
 import { needsStore, toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
-import { reportProblems, reportWarnings } from "../report-problems.ts";
+import { failWithProblems, reportWarnings } from "../report-problems.ts";
 import { moveCounts } from "./move-counts.ts";
 
 const CONNECT_MS = 5_000;
@@ -32,10 +32,7 @@ interface MigrateOptions {
 export async function migrate({ config, from }: MigrateOptions, context: Context): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
   const loaded = await loadConfiguration({ file: config, environment, directory });
-  if ("problems" in loaded) {
-    reportProblems(loaded, context);
-    return EXIT.unusable;
-  }
+  if ("problems" in loaded) failWithProblems(loaded, context);
   const source = { file: loaded.file, directory };
   const settings = withDataPaths(loaded.configuration, source);
   if (settings.store === "memory")

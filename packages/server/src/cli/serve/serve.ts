@@ -11,7 +11,7 @@ import { findUnread, ownFolderOf, withDataPaths } from "../../node/data-settings
 import type { FrontendList, Service } from "../../service.ts";
 import { createLogger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
-import { reportProblems, reportWarnings } from "../report-problems.ts";
+import { failWithProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";
 import { boundHeap } from "./bound-heap.ts";
 import { followFile } from "./follow-file.ts";
@@ -60,7 +60,7 @@ export async function serve(
   const loaded = { ...first, warnings };
   for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
-    if (log === undefined) reportProblems(loaded, context);
+    if (log === undefined) failWithProblems(loaded, context);
     for (const problem of loaded.problems)
       log?.error({ problem: formatProblem(problem) }, "the configuration is invalid");
     return EXIT.unusable;

@@ -8,7 +8,7 @@ import { parseLimit } from "../admin/limit-option.ts";
 import { CommandError, type Context } from "../context.ts";
 import { nameLog, openLog } from "../open-log.ts";
 import { withProgress } from "../progress.ts";
-import { reportProblems } from "../report-problems.ts";
+import { failWithProblems } from "../report-problems.ts";
 
 export interface LogFlags extends LogFields {
   readonly limit?: readonly string[];
@@ -59,10 +59,7 @@ function parseLimits(texts: readonly string[]): PolicyOptions {
 async function findPolicy({ policy, config }: LogFlags, context: Context): Promise<PolicyOptions> {
   const { loadConfiguration } = await import("../../configuration.ts");
   const loaded = await loadConfiguration({ ...context, file: config });
-  if ("problems" in loaded) {
-    reportProblems(loaded, context);
-    throw new CommandError("--policy needs a valid configuration");
-  }
+  if ("problems" in loaded) failWithProblems(loaded, context);
   if (!loaded.file)
     throw new CommandError(
       "there is no tidegate.yaml",

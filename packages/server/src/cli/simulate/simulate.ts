@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { didYouMean, messageOf } from "tidegate/internal/options";
+import { didYouMean, messageOf, show } from "tidegate/internal/options";
 import { whyUnreadable } from "tidegate-schema";
 import {
   formatReport,
@@ -19,7 +19,7 @@ import {
 import { printable } from "../../base/words.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { withProgress } from "../progress.ts";
-import { reportProblems } from "../report-problems.ts";
+import { failWithProblems } from "../report-problems.ts";
 import { type LogFlags, replayLog } from "./replay-log.ts";
 
 /** Options of `tidegate simulate`. */
@@ -36,12 +36,9 @@ const LOG_REMEDY =
   'To replay a log, add a limit such as --limit "token-bucket capacity=100 refill=100/m", or --policy with a name ' +
   "from tidegate.yaml.";
 
-/**
- * Runs the simulation. Returns 0, 1 if a check of the report failed, or 2 if the scenario is invalid or a file cannot
- * be written.
- */
+/** Runs the simulation. Returns 0, or 1 if a check of the report failed. */
 export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
-  const { stdout, stderr, directory } = context;
+  const { stdout, directory } = context;
   const { json, html } = options;
   if (options.list === true) {
     stdout.write(formatList());
@@ -49,7 +46,6 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
   }
   const run = options.limit || options.policy ? replayLog : runFile;
   const result = await run(options.files, options, context);
-  if (result === undefined) return EXIT.unusable;
   const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
   const text = json ? `${JSON.stringify(report)}\n` : formatReport(result.report, stdout.columns);
   stdout.write(text.replace(/[^\n]+/g, printable));
@@ -57,8 +53,7 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
   try {
     writeFileSync(resolve(directory, html), writePage(report));
   } catch (error) {
-    stderr.write(`--html ${JSON.stringify(html)} cannot be written: ${messageOf(error)}\n`);
-    return EXIT.unusable;
+    throw new CommandError(`--html ${JSON.stringify(html)} cannot be written: ${messageOf(error)}`);
   }
   if (!json) stdout.write(`  Written: ${html}\n`);
   return exitCode(report);
@@ -70,9 +65,7 @@ async function runFile(files: readonly string[], options: SimulateFlags, context
     throw new CommandError(`--${flag} applies only to an access log`, LOG_REMEDY);
   if (files.length > 1 || files[0] === "-")
     throw new CommandError("a scenario is a single file", LOG_REMEDY);
-  const read = load(files[0]!, context);
-  if (read === undefined) return undefined;
-  const { scenario, notes } = read;
+  const { scenario, notes } = load(files[0]!, context);
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
   const report = await withProgress(context.stderr, (onProgress) =>
     runScenario(seeded, { onProgress }),
@@ -96,8 +89,8 @@ function formatList(): string {
   return `${lines.join("")}\nRun one with \`tidegate simulate ${names[0]}\`.\n`;
 }
 
-/** Loads a scenario. Prints the problems, and returns undefined, if it is missing or invalid. */
-function load(named: string, context: Context): ReadScenario | undefined {
+/** Loads a scenario. Ends the command if it is missing or invalid. */
+function load(named: string, context: Context): ReadScenario {
   const { directory, stderr } = context;
   const names = listScenarios();
   const isShipped = names.includes(named);
@@ -107,8 +100,7 @@ function load(named: string, context: Context): ReadScenario | undefined {
   } catch (error) {
     const reason = whyUnreadable(error);
     const shipped = didYouMean(named, names) ?? `the built-in scenarios are ${names.join(", ")}`;
-    stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}; ${shipped}\n`);
-    return undefined;
+    throw new CommandError(`the scenario ${show(named)} cannot be read: ${reason}; ${shipped}`);
   }
   // Paths in a scenario are relative to its file.
   const folder = isShipped ? directory : dirname(resolve(directory, named));
@@ -119,6 +111,5 @@ function load(named: string, context: Context): ReadScenario | undefined {
   }
   if (/\.(log|gz|[ct]sv|jsonl)\b/.test(named) || !("wrong" in loadLog(() => bytes)))
     throw new CommandError(`${JSON.stringify(named)} is a log, and no scenario`, LOG_REMEDY);
-  reportProblems(read, context, "docs/scenarios.md explains every key.");
-  return undefined;
+  failWithProblems(read, context, "docs/scenarios.md explains every key.");
 }

@@ -80,7 +80,7 @@ test("a missing scenario is reported with a similar name", async () => {
   assert.equal(code, 2);
   assert.equal(
     stderr,
-    'the scenario "atacker" cannot be read: there is no such file; did you mean attacker?\n',
+    'tidegate: the scenario "atacker" cannot be read: there is no such file; did you mean attacker?\n',
   );
   const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
   assert.match(
@@ -114,7 +114,7 @@ test("if the page cannot be written, the report is still printed", async () => {
   const args = ["simulate", "two.yaml", "--html", "not/there.html"];
   const { code, stdout, stderr } = await runHere(args, {}, directory);
   assert.equal(code, 2);
-  assert.match(stderr, /^--html "not\/there\.html" cannot be written: ENOENT/);
+  assert.match(stderr, /^tidegate: --html "not\/there\.html" cannot be written: ENOENT/);
   assert.match(stdout, /Allowed ÷ ideal/);
 });
 

@@ -47,7 +47,6 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
   let asked = 0;
   const store = asLocal({
     run: (command) => memory.run(command),
-    split: (parts) => [parts],
     ping() {},
     attach() {},
     detach() {},

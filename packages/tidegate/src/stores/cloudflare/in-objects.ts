@@ -66,8 +66,6 @@ export class InObjects implements RemoteStore {
 
   connecting(): undefined {}
 
-  use(): void {}
-
   attach(): void {}
 
   detach(): void {}
