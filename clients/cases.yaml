@@ -765,6 +765,17 @@ cases:
     - serve: { policy: many, trustProxy: [10.0.0.0/8] }
     - keys: { "192.0.2.1, 10.0.0.1": 127.0.0.1 }
 
+  a middleware warns if a trusted proxy is denied as a caller:
+    - open: {}
+    - serve: { policy: api, cost: 3, trustProxy: 1 }
+    - { get: { forwardedFor: 192.0.2.1 }, expect: { status: 429 } }
+    - serve: { policy: api, cost: 3, trustProxy: [10.0.0.0/8] }
+    - { get: {}, expect: { status: 429 } }
+    - { warnings: {}, expect: { count: 0 } }
+    - serve: { policy: api, cost: 3, trustProxy: 1 }
+    - { get: {}, times: 2, expect: { status: 429 } }
+    - { warnings: {}, expect: { count: 1 } }
+
   all forms of an address have one key:
     - open: {}
     - serve: { policy: many, trustProxy: 1 }

@@ -85,11 +85,27 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
 	request.Limits = optional(g.Limits, r)
 	if request.Key == "" {
-		var err error
-		if request.Key, err = addressKey(g.clientAddress(peer), cmp.Or(g.IPv6Prefix, 64)); err != nil {
-			return nil, err
-		}
+		return g.decideByAddress(ctx, client, request, peer)
 	}
+	return g.ask(ctx, client, request)
+}
+
+func (g Guard[R]) decideByAddress(ctx context.Context, c *Client, request Request, peer Peer) (*Reservation, error) {
+	address, isProxy := g.clientAddress(peer)
+	var err error
+	if request.Key, err = addressKey(address, cmp.Or(g.IPv6Prefix, 64)); err != nil {
+		return nil, err
+	}
+	reservation, err := g.ask(ctx, c, request)
+	if isProxy && err == nil && !reservation.Allowed {
+		c.remote.warn("A trusted proxy was denied as a caller, so its clients may share one limit. " +
+			"Trust only proxies, and make each send X-Forwarded-For. " +
+			"In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;")
+	}
+	return reservation, err
+}
+
+func (g Guard[R]) ask(ctx context.Context, client *Client, request Request) (*Reservation, error) {
 	if !client.remote.catalog.Load().lacksPlan(request) {
 		// The answer may bring the catalog.
 		reservation, err := client.decide(ctx, "guard", nil, request)
@@ -103,21 +119,19 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 }
 
 // clientAddress skips the trusted proxies. Each appends its peer; the client may have written the entries before these.
-func (g Guard[R]) clientAddress(peer Peer) string {
-	forwarded := strings.Join(peer.ForwardedFor, ",")
-	if forwarded == "" {
-		return peer.Address
+func (g Guard[R]) clientAddress(peer Peer) (client string, isProxy bool) {
+	hops := []string{peer.Address}
+	if forwarded := strings.Join(peer.ForwardedFor, ","); forwarded != "" {
+		hops = append(strings.Split(forwarded, ","), peer.Address)
 	}
-	hops := append(strings.Split(forwarded, ","), peer.Address)
-	at := max(0, len(hops)-1-g.TrustProxy)
-	for ; at > 0; at-- {
+	for at := len(hops) - 1 - g.TrustProxy; at >= 0; at-- {
 		// Not ipv4Inside: the user of a tunnel may choose that address.
 		address := parseAddress(hops[at]).Unmap()
 		if !slices.ContainsFunc(g.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(address) }) {
-			break
+			return hops[at], false
 		}
 	}
-	return hops[at]
+	return hops[0], true
 }
 
 func optional[R, T any](option func(R) T, r R) (value T) {

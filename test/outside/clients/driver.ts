@@ -19,7 +19,8 @@ const jobs = new Map<string, { result: object; finish(): void; cancel(): void }>
 let isClosed = false;
 let warnings = 0;
 process.on("warning", (warning) => {
-  if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY)$/.test(Object(warning).code)) warnings += 1;
+  if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY|PROXY_DENIED)$/.test(Object(warning).code))
+    warnings += 1;
 });
 
 /** A `fetch` with these PEM files. */

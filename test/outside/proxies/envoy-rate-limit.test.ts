@@ -43,6 +43,7 @@ envoy:
     chat: { chargeDenied: true, descriptors: [{ key: tokens, policy: tokens }, { key: requests }] }
 `;
 
+const PATH = { request_headers: { header_name: ":path", descriptor_key: "path" } };
 const by = (key: string, more: object = {}) => ({
   actions: [{ request_headers: { header_name: `x-${key}`, descriptor_key: key } }],
   ...more,
@@ -96,6 +97,7 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
       costing("/two", { number: 2 }),
       costing("/peek", { number: 0 }),
       costing("/refund", { number: 2, is_negative_hits: true }),
+      route("/login", { rate_limits: [{ actions: [PATH, { remote_address: {} }] }] }),
       route("/plan", { rate_limits: [by("user", { limit })] }),
       {
         ...route("/payer", { rate_limits: [by("team"), by("user")] }),
@@ -330,6 +332,14 @@ test("the page's limit of requests holds beside its budget, also in parallel and
     const answers = await Promise.all(Array.from({ length: 30 }, () => send(envoy, user, path)));
     assert.equal(answers.filter((answer) => answer.startsWith("200")).length, 10, user);
   }
+});
+
+test("the page's rule for a path counts all queries together", async (t) => {
+  const service = await startTidegate(block("policies:\n  users"));
+  const envoy = await startProxy(service.grpcPort);
+  t.after(() => Promise.all([envoy.stop(), service.stop()]));
+  const answers = await send(envoy, "ann", "/login /login?a /login?b /login/ /login?c /login?d");
+  assert.equal(answers, "200 4, 200 3, 200 2, 200 1, 200 0, 429 0");
 });
 
 test("under Istio's timeout, a short pause of Redis fails no request; and a misspelt rule is named", async (t) => {

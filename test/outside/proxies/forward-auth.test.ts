@@ -193,6 +193,42 @@ test("nginx without @tidegate passes on the status that the endpoint has chosen"
   assert.equal((await fetch(url)).status, 403);
 });
 
+async function statusesOf(url: string, paths: string): Promise<string> {
+  const statuses = [];
+  for (const path of paths.split(" ")) statuses.push((await fetch(url + path)).status);
+  return statuses.join(" ");
+}
+
+const PASS = "proxy_pass http://127.0.0.1:3000;";
+
+test("nginx limits a location with its own auth_request only in a second server", async (context) => {
+  const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: ip, cost: 4"));
+  const inner = `127.0.0.1:${await freePort()}`;
+  const login = `location /own { auth_request /login; ${PASS} } location /login { return 200; }`;
+  const url = await startProxy(context, "nginx", tidegate.port, (file) =>
+    patiently(file)
+      .replace("location / {", `${login} location /own/moved { proxy_pass http://${inner}; } $&`)
+      .replace("server {", `server { listen ${inner}; ${login} } $&`),
+  );
+  assert.equal(await statusesOf(url, "/ /own /login /own/moved"), "429 200 200 429");
+  await tidegate.reload(YAML);
+  assert.equal(await statusesOf(url, "/own/moved"), "200");
+});
+
+test("nginx counts by route with the lines of the page", async (context) => {
+  const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: [ip, path]"));
+  const url = await startProxy(context, "nginx", tidegate.port, (file) => {
+    let edited = patiently(file).replace("location / {", `location /orders/ { ${PASS} } $&`);
+    for (const [, place, line] of PAGE.matchAll(/^\| `(.+)` \| `(.*\$route.*)` \|$/gm))
+      edited = edited.replace(`${place} {`, `$& ${line}`);
+    return edited;
+  });
+  const paths = "/orders/1 /orders/2 /orders/3?a /%6Frders/4 /";
+  assert.equal(await statusesOf(url, paths), "200 200 200 200 200");
+  await tidegate.reload(YAML.replace("key: ip", /key: \[.*X-Route\]/.exec(PAGE)![0]));
+  assert.equal(await statusesOf(url, paths), "200 200 200 429 200");
+});
+
 test("Traefik behind a load balancer sends the address of the client", async (context) => {
   const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: ip, trustedHops: 1"));
   const url = await startProxy(context, "Traefik", tidegate.port, (file) =>

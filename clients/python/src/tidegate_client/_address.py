@@ -22,18 +22,21 @@ def parse_proxies(value: object) -> Proxies:
         raise ValueError(f"{expected}: {error}") from None
 
 
-def client_address(peer: str, forwarded_for: str, proxies: Proxies) -> str:
-    """Each proxy appends its peer. The client may have written the entries before these."""
+def client_address(peer: str, forwarded_for: str, proxies: Proxies) -> tuple[str, bool]:
+    """Returns the address, and whether it is that of a trusted proxy.
+
+    Each proxy appends its peer. The client may have written the entries before these.
+    """
     hops = [*forwarded_for.split(","), peer] if forwarded_for else [peer]
     if isinstance(proxies, int):
-        return hops[max(0, len(hops) - 1 - proxies)]
+        return hops[max(0, len(hops) - 1 - proxies)], len(hops) <= proxies
     for hop in reversed(hops):
         address = parse_address(hop)
         # Not ipv4_inside: the user of a tunnel may choose that address.
         address = getattr(address, "ipv4_mapped", None) or address
         if not any(address in network for network in proxies):
-            return hop
-    return hops[0]
+            return hop, False
+    return hops[0], True
 
 
 def parse_address(text: str) -> IPv4Address | IPv6Address:

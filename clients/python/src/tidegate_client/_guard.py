@@ -11,12 +11,17 @@ from ._address import address_key, client_address, parse_proxies
 from ._client import Client
 from ._decision import Cost, Decision, Json, Limits, build_body
 from ._fallback import retry_advice
+from ._remote import log
 
 T = TypeVar("T")
 R = TypeVar("R")
 Of = Callable[[R], T | Awaitable[T]]
 
 FUNCTIONS = "key", "cost", "plan", "limits"
+PROXY_DENIED = (
+    "The trusted proxy %s was denied as a caller, so its clients may share one limit. Trust only proxies, "
+    "and make each send X-Forwarded-For. In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+)
 PAGE = (
     '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">'
     "<title>{0}</title><h1>{0}</h1></html>"
@@ -56,6 +61,7 @@ class Guard(Generic[R]):
         if not isinstance(self.policy, str):
             raise TypeError(f"policy must be one name, got {self.policy!r}; add a middleware for each policy")
         self._proxies = parse_proxies(self.trust_proxy)
+        self._last_proxy_key, self._has_warned = "", False
         if type(self.ipv6_prefix) is not int or not 32 <= self.ipv6_prefix <= 128:
             raise ValueError(f"ipv6_prefix must be a whole number from 32 to 128, got {self.ipv6_prefix!r}")
         for name in *FUNCTIONS, "skip":
@@ -86,6 +92,13 @@ class Guard(Generic[R]):
             return None
         return self._body({name: await value_of(name) for name in FUNCTIONS}, peer, forwarded_for)
 
+    def watch(self, decision: Decision) -> Decision:
+        """Warns once if a trusted proxy is denied as a caller."""
+        if not decision.allowed and decision.key == self._last_proxy_key and not self._has_warned:
+            self._has_warned = True
+            log.warning(PROXY_DENIED, decision.key)
+        return decision
+
     def _call(self, name: str, request: R) -> Any:
         return option(request) if callable(option := getattr(self, name)) else option
 
@@ -93,7 +106,10 @@ class Guard(Generic[R]):
         if (key := values.pop("key")) is None:
             # Starlette's TestClient has this name in place of an address.
             peer = "127.0.0.1" if peer == "testclient" else peer
-            key = address_key(client_address(peer, forwarded_for, self._proxies), self.ipv6_prefix)
+            address, is_proxy = client_address(peer, forwarded_for, self._proxies)
+            key = address_key(address, self.ipv6_prefix)
+            if is_proxy:
+                self._last_proxy_key = key
         return build_body(self.policy, str(key) if type(key) is int else key, values)
 
 

@@ -26,7 +26,7 @@ class RateLimitMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
-        decision = await guard_request(self._client._sync, call)
+        decision = self._guard.watch(await guard_request(self._client._sync, call))
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
             status, headers, body = build_denial(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))

@@ -35,7 +35,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             if not (call := build_body(request)):
                 return view(request, *args, **kwargs)
-            if not (decision := record(request, client._guard(call))):
+            if not (decision := record(request, guard.watch(client._guard(call)))):
                 return denial(request, decision)
             visit = Visit(client, decision)
             try:
@@ -49,7 +49,7 @@ def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Calla
             # In a thread, `request.user` may ask the database.
             if not (call := await sync_to_async(build_body)(request)):
                 return await view(request, *args, **kwargs)
-            if not (decision := record(request, await guard_request(client, call))):
+            if not (decision := record(request, guard.watch(await guard_request(client, call)))):
                 return denial(request, decision)
             visit = Visit(client, decision)
             try:

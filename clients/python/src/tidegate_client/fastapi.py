@@ -44,7 +44,7 @@ def rate_limit(
         if not call:
             yield None
             return
-        decision = await guard_request(client._sync, call)
+        decision = guard.watch(await guard_request(client._sync, call))
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)

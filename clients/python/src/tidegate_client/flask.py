@@ -30,7 +30,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             return None
         if not (call := guard.body(request, *addresses_of(request.environ))):
             return None
-        decision = g.rate_limit = client._guard(call)
+        decision = g.rate_limit = guard.watch(client._guard(call))
         if not decision.allowed:
             status, headers, body = build_denial(decision, request.headers.get("accept", ""))
             return Response(body, status, headers)

@@ -26,7 +26,7 @@ class RateLimitMiddleware:
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         if not (call := self._guard.body(environ, *addresses_of(environ))):
             return self._app(environ, start_response)
-        decision = environ["tidegate.rate_limit"] = self._client._guard(call)
+        decision = environ["tidegate.rate_limit"] = self._guard.watch(self._client._guard(call))
         if not decision.allowed:
             status, headers, denial = build_denial(decision, environ.get("HTTP_ACCEPT", ""))
             start_response(f"{status} {HTTPStatus(status).phrase}", list(headers.items()))

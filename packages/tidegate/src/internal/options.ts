@@ -60,6 +60,8 @@ export {
 export { asTrustAnchors } from "../options/trust-anchors.ts";
 export {
   forwardedAddress,
+  lacksClient,
+  proxyDeniedMessage,
   type TrustedProxies,
   validateProxyRange,
 } from "../options/trusted-proxies.ts";

@@ -14,6 +14,10 @@ export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
       address: req.ip,
       trustsAll: trust === true,
       ignoresProxy: !trust && req.headers["x-forwarded-for"] !== undefined,
+      isProxy() {
+        const trusts: unknown = req.app?.get("trust proxy fn");
+        return typeof trusts === "function" && trusts(req.ip, req.ips?.length);
+      },
       example: 'app.set("trust proxy", 1)',
     });
   },

@@ -16,6 +16,7 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
       address,
       trustsAll: isForwarded && trustsAll(request),
       ignoresProxy: isForwarded && isOfSocket && (request.ips?.length ?? 1) === 1,
+      isProxy: () => trustsEach(request, request.ips ?? []),
       example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
     });
   },
@@ -34,13 +35,14 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
 
 const trustByServer = new WeakMap<object, boolean>();
 
-/** Fastify does not expose `trustProxy`. So this reads `ip` of a made-up request that passed many unknown proxies. */
 function trustsAll(request: FastifyRequest): boolean {
-  if (!trustByServer.has(request.server)) {
-    const socket = { remoteAddress: "192.0.2.2" };
-    const headers = { "x-forwarded-for": `192.0.2.1${", 192.0.2.2".repeat(16)}` };
-    const probe: FastifyRequest = Object.create(request, { raw: { value: { socket, headers } } });
-    trustByServer.set(request.server, probe.ip === "192.0.2.1");
-  }
+  if (!trustByServer.has(request.server))
+    trustByServer.set(request.server, trustsEach(request, Array(17).fill("192.0.2.2")));
   return trustByServer.get(request.server)!;
+}
+
+/** Fastify does not expose `trustProxy`. So this reads `ip` of a made-up request through these hops, nearest first. */
+function trustsEach(request: FastifyRequest, [remoteAddress, ...hops]: string[]): boolean {
+  const headers = { "x-forwarded-for": ["client", ...hops.reverse()].join() };
+  return Reflect.get(request, "ip", { raw: { socket: { remoteAddress }, headers } }) === "client";
 }

@@ -89,6 +89,7 @@ export function clientIp(ctx: Context): string {
     address: ctx.ip,
     trustsAll: proxy && !maxIpsCount && proxyIpHeader.toLowerCase() === "x-forwarded-for",
     ignoresProxy: !proxy && ctx.headers["x-forwarded-for"] !== undefined,
+    isProxy: () => proxy && ctx.ips.length < (maxIpsCount || 1),
     example: "new Koa({ proxy: true, maxIpsCount: 1 })",
   });
 }

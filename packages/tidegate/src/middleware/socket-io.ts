@@ -36,10 +36,10 @@ export type ConnectionOptions<Name extends string = string> = CallGuardOptions<
   Name
 >;
 
-/** Options for one event. The answer of `onDenied` replaces `{ error, event }`. */
+/** Options for one event. The answer of `onDenied` replaces `{ error, event }`; null emits no event. */
 export type EventOptions<Name extends string = string> = CallGuardOptions<
   SocketIoMessage,
-  object | string,
+  object | string | null,
   SocketIoOutcome,
   Name
 >;
@@ -83,8 +83,8 @@ export function limitConnections<Name extends string>(
     if (verdict !== "proceed" || !exchange.isWatched) abandon();
     if (verdict === "proceed") next();
     else if (verdict !== "gone") {
-      const { denial, answer = denial } = verdict;
-      next(Object.assign(new Error(denial.detail), { data: answer }));
+      const { denial, answer } = verdict;
+      next(Object.assign(new Error(denial.detail), { data: answer ?? denial }));
     }
   };
 }
@@ -120,21 +120,23 @@ export function limitMessages<Name extends string>(
           if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
           next();
         },
-        deny({ denial, answer = { error: denial, event } }) {
+        deny({ denial, answer }) {
           if (Reflect.get(socket.conn, "writeBuffer")?.length > MAX_UNSENT) return;
-          acknowledge?.(answer);
-          if (acknowledge === undefined || unrequested.has(acknowledge))
-            socket.emit("rate-limited", answer);
+          const reply = answer ?? { error: denial, event };
+          // Also for null, because the client or the permit of an earlier middleware waits for it.
+          acknowledge?.(reply);
+          if (answer !== null && (acknowledge === undefined || unrequested.has(acknowledge)))
+            socket.emit("rate-limited", reply);
         },
       });
     });
   };
 }
 
-/** Accepts a string, an array or a plain object. Under Jest, plain objects may have another `Object.prototype`. */
+/** Accepts null, a string, an array or a plain object. Under Jest, objects may have another `Object.prototype`. */
 function isAnswer(result: unknown): boolean {
   const isData = Array.isArray(result) || result?.constructor?.name === "Object";
-  return isData ? requireJson(result) : typeof result === "string";
+  return isData ? requireJson(result) : result === null || typeof result === "string";
 }
 
 /** Acknowledgements that do not reach the client, because it asked for none. */

@@ -48,10 +48,10 @@ export interface ConnectionOptions<Name extends string = string>
   extends CallGuardOptions<IncomingMessage, UpgradeAnswer, RequestOutcome, Name>,
     HeaderOptions {}
 
-/** Options of `limitMessages()`. The answer of `onDenied` is sent as a message. */
+/** Options of `limitMessages()`. The answer of `onDenied` is sent as a message; null sends nothing. */
 export type MessageOptions<Name extends string = string> = CallGuardOptions<
   WsMessage,
-  string | Uint8Array,
+  string | Uint8Array | null,
   WsOutcome,
   Name
 >;
@@ -109,10 +109,10 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: WebSocket, request: IncomingMessage) => void {
   requireFunction("handler", handler);
-  const decide = createCallGuard<WsMessage, string | Uint8Array, WsOutcome>(
+  const decide = createCallGuard<WsMessage, string | Uint8Array | null, WsOutcome>(
     options,
     clientIp,
-    (result) => typeof result === "string" || ArrayBuffer.isView(result),
+    (result) => result === null || typeof result === "string" || ArrayBuffer.isView(result),
     { hasBacklog: true },
   );
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
@@ -134,7 +134,7 @@ export function limitMessages<Name extends string>(
         decide: (exchange) => decide(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
         deny({ denial, answer = JSON.stringify({ error: denial }) }) {
-          if (socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);
+          if (answer !== null && socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);
         },
       });
     });

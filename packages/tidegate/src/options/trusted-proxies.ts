@@ -32,6 +32,20 @@ export function forwardedAddress(forwardedFor: string, proxies: TrustedProxies):
   return hops.findLast((hop) => !isProxy(hop, proxies)) ?? hops[0]!;
 }
 
+/** Whether X-Forwarded-For lacks the client, so that a trusted proxy counts as the caller. */
+export function lacksClient(forwardedFor: string, proxies: TrustedProxies): boolean {
+  const hops = forwardedFor === "" ? [] : forwardedFor.split(",");
+  if (typeof proxies === "number") return hops.length < proxies;
+  return hops.every((hop) => isProxy(hop, proxies));
+}
+
+export function proxyDeniedMessage(address: string): string {
+  return (
+    `The trusted proxy ${address} was denied as a caller, so its clients may share one limit. Trust only proxies, ` +
+    "and make each send X-Forwarded-For. In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+  );
+}
+
 const rangesByList = new WeakMap<readonly string[], AddressRanges<true>>();
 
 export function isProxy(address: string, proxies: readonly string[]): boolean {

@@ -100,6 +100,21 @@ export function testCalls(name: string, serve: ServeCalls): void {
       assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
     });
 
+    it("warns once if a trusted proxy is denied as a caller", async (t) => {
+      const codes: string[] = [];
+      const { status } = await start(t, {
+        key: {},
+        cost: 3,
+        trustProxy: 1,
+        onWarning: ({ code }) => codes.push(code),
+      });
+      assert.deepEqual([await status({ "x-forwarded-for": "192.0.2.1" }), codes], [429, []]);
+      assert.deepEqual(
+        [await status(), await status(), codes],
+        [429, 429, ["TIDEGATE_PROXY_DENIED"]],
+      );
+    });
+
     const strict = {
       limits: [tokenBucket({ capacity: 3, refill: "1/s" })],
       onStoreFailure: "deny" as const,
@@ -107,6 +122,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
     for (const [condition, options, expected] of [
       ["the cost exceeds the limit", {}, 429],
       ["the call is skipped", { skip: async () => true }, 200],
+      ["no policy applies", { policy: (): string[] => [], key: fail }, 200],
       ["onDenied answers", { onDenied: "answer" }, 418],
       ["onDenied lets it proceed", { onDenied: "pass" }, 200],
       ["onDenied throws", { onDenied: "throw" }, 500],

@@ -66,6 +66,35 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.equal(await keyOf(direct, "198.51.100.1, 10.0.0.1"), "127.0.0.1");
   });
 
+  const PROXIES = ["127.0.0.1", "10.0.0.0/8"];
+  for (const [caller, trustProxy, forwarded, proxy, options] of [
+    ["the only proxy", 1, "", "127.0.0.1"],
+    ["a listed proxy", PROXIES, "", "127.0.0.1"],
+    ["the outer proxy", PROXIES, "10.0.0.1", "10.0.0.1"],
+    ["a client of the only proxy", 1, "192.0.2.1"],
+    ["a client of listed proxies", PROXIES, "192.0.2.1, 10.0.0.1"],
+    ["a client that passed no proxy", ["10.0.0.0/8"], ""],
+    ["a client of an application without proxies", false, ""],
+    ["a user", 1, "", undefined, { policy: ["api", "login"], key: { login: byUser } }],
+  ] as [string, number | false | string[], string, string?, object?][]) {
+    it(`${proxy ? "warns once" : "does not warn"} if ${caller} is denied`, {
+      skip: adapter.hidesAddress,
+    }, async () => {
+      const warnings: string[] = [];
+      const onWarning = ({ message }: { message: string }) => warnings.push(message);
+      const guard = { limiter: createSetup().limiter, policy: "login", onWarning, ...options };
+      const server = await serve({ guards: [guard], trustProxy });
+      for (const status of [200, 200, 429, 429]) {
+        const response = await get(server, forwarded ? { "x-forwarded-for": forwarded } : {});
+        assert.deepEqual(
+          [response.status, warnings.length],
+          [status, proxy && status === 429 ? 1 : 0],
+        );
+      }
+      if (proxy) assert.match(warnings[0]!, new RegExp(`proxy ${proxy} .*proxy_set_header`));
+    });
+  }
+
   it("uses the option ipv6Prefix", async () => {
     const { limiter } = createSetup();
     const server = await serve({

@@ -31,9 +31,10 @@ export function describeLists(serve: Serve): void {
     assert.equal(await remaining(limiter, "login", "bob"), 2);
   });
 
-  it("does not allow a request if the policy function returns an empty list", async () => {
+  it("skips a request if the policy function returns an empty list", async () => {
     const server = await serve({ guards: [{ limiter: createSetup().limiter, policy: () => [] }] });
-    assert.equal((await get(server)).status, 500);
+    const { status, headers } = await get(server);
+    assert.deepEqual([status, headers.get("ratelimit")], [200, null]);
   });
 
   it("applies limits, a plan and a cost only to the policy that they name", async () => {

@@ -125,6 +125,15 @@ describe("Socket.IO", () => {
     });
   }
 
+  it("emits nothing if onDenied returns null, but answers an acknowledgement", async (t) => {
+    const { io, open } = await start(t);
+    const { limiter } = createSetup();
+    io.on("connection", limitMessages({ limiter, policy: "api", cost: 4, onDenied: () => null }));
+    const onEvent = t.mock.fn();
+    const { error } = await open().onAny(onEvent).emit("typing").emitWithAck("say");
+    assert.deepEqual([error.status, onEvent.mock.callCount()], [429, 0]);
+  });
+
   it("reports an answer of onDenied that cannot be serialized, and denies the event", async (t) => {
     const { io, open } = await start(t);
     const onError = t.mock.fn();

@@ -130,6 +130,17 @@ describe("ws", () => {
     assert.match(String(await once(open({}, "hello"), "message")), /429/);
   });
 
+  it("sends nothing if onDenied returns null", async (t) => {
+    const { sockets, open } = await start(t);
+    const { limiter } = createSetup();
+    const onDenied = ({ socket }: WsMessage) => {
+      setImmediate(() => socket.send("later"));
+      return null;
+    };
+    sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+    assert.equal(String((await once(open({}, "typing"), "message"))[0]), "later");
+  });
+
   it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async (t) => {
     const socket = Object.assign(new EventEmitter(), { close: t.mock.fn() });
     const sizes: number[] = [];

@@ -7,6 +7,7 @@ import {
   addressKey,
   DEFAULT_IPV6_PREFIX,
   forwardedAddress,
+  lacksClient,
   type TrustedProxies,
 } from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
@@ -37,10 +38,25 @@ function escapedPart(
   return value ? escapePart(value) : `|${clientIp(headers, trustedHops)}`;
 }
 
-/** The result needs no escapes. `trustedHops` are the proxies in front of the one that asks the endpoint. */
+/** Returns the client's IP address if it is that of a trusted hop. */
+export function proxyAsClient(
+  { trustedHops }: ForwardAuthEndpoint,
+  headers: IncomingHttpHeaders,
+): string | undefined {
+  const hops = headers["x-forwarded-for"]?.toString();
+  return hops && lacksClient(hops, proxiesOf(trustedHops))
+    ? clientIp(headers, trustedHops)
+    : undefined;
+}
+
+/** `trustedHops` are the proxies in front of the one that asks the endpoint. */
+function proxiesOf(trustedHops: TrustedProxies): TrustedProxies {
+  return typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
+}
+
+/** The result needs no escapes. */
 function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
-  const proxies = typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
-  const address = forwardedAddress(required(headers, "x-forwarded-for"), proxies);
+  const address = forwardedAddress(required(headers, "x-forwarded-for"), proxiesOf(trustedHops));
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
-import { show } from "tidegate/internal/options";
+import { proxyDeniedMessage, show } from "tidegate/internal/options";
 import { denialPage, PAGE_HEADERS, wantsPage } from "tidegate/internal/service";
 import { TokenNeeded } from "../../access/access.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
@@ -10,7 +10,7 @@ import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { forwardAuthKey } from "./forward-auth-key.ts";
+import { forwardAuthKey, proxyAsClient } from "./forward-auth-key.ts";
 import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
@@ -37,6 +37,9 @@ export function createForwardAuthRoute(
       };
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
       const decision = await limiter.check(asked);
+      const proxy = decision.allowed ? undefined : proxyAsClient(endpoint, headers);
+      if (proxy && asked.key.includes(proxy))
+        context.node.control.problems.recur("forward-auth", "proxy", proxyDeniedMessage(proxy));
       const answer = buildAnswer(context, endpoint, asked, decision, headers.accept);
       endSpan?.(answer.status, decision);
       observe(timers.now() - startedMs);

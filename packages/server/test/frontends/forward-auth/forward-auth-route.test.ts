@@ -9,7 +9,12 @@ import { forwardAuthKey } from "../../../src/frontends/forward-auth/forward-auth
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
-import { createManualStore, POLICIES, startTestService } from "../../service-support.ts";
+import {
+  createHttpClient,
+  createManualStore,
+  POLICIES,
+  startTestService,
+} from "../../service-support.ts";
 
 const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60, trustedHops: 0 };
 const FROM = { "x-forwarded-for": "192.0.2.1" };
@@ -39,6 +44,21 @@ test("an endpoint answers 200, then 429 with headers and problem details", async
   assert.match(denied.text, /quota-exceeded.*"instance"/);
   assert.equal((await ask("web", { "x-forwarded-for": "192.0.2.2" })).status, 200);
 });
+
+for (const trustedHops of [1, ["10.0.0.0/8"]]) {
+  test(`a trusted hop that is denied as a caller is reported, with trustedHops ${trustedHops}`, async (context) => {
+    const { ask, service } = await start(context, {
+      forwardAuth: { web: { ...ENDPOINT, trustedHops } },
+    });
+    const admin = createHttpClient(service.addresses.admin.port);
+    const problemsAfter = async (...requests: string[]) => {
+      for (const hops of requests) await ask("web", { "x-forwarded-for": hops });
+      return JSON.parse((await admin("GET", "/admin/v1/status")).text).nodes[0].problems.join("\n");
+    };
+    assert.equal(await problemsAfter("192.0.2.1, 10.0.0.1", "192.0.2.1, 10.0.0.1", "10.0.0.1"), "");
+    assert.match(await problemsAfter("10.0.0.1", "10.0.0.1"), /^The trusted proxy 10.0.0.1 .*$/);
+  });
+}
 
 test("an endpoint chooses the status of its denials", async (context) => {
   const file = (status: number) =>

@@ -35,7 +35,10 @@ export interface CalendarWindowOptions<Unit extends string = string> extends Sof
   readonly startsOn?: CalendarStart | undefined;
   /** Local time of day at which each window starts, such as "14:30" or "14:30:05"; default "00:00". */
   readonly startsAt?: string | undefined;
-  /** IANA time zone such as "Europe/Berlin", or a fixed offset such as "UTC+05:30"; default "UTC". */
+  /**
+   * IANA time zone such as "Europe/Berlin", or a fixed offset such as "UTC+05:30"; default "UTC". A user who may
+   * change it freely gets 24 daily limits a day.
+   */
   readonly timeZone?: string | undefined;
   /** Whether `usage` also returns the total of the window before. Keys are then stored for one more window. */
   readonly keepPrevious?: boolean | undefined;

@@ -6,6 +6,7 @@ import { invalid, show } from "../../options/problem.ts";
 import {
   forwardedAddress,
   isProxy,
+  lacksClient,
   type TrustedProxies,
   validateTrustProxy,
 } from "../../options/trusted-proxies.ts";
@@ -20,6 +21,8 @@ export interface Client {
   readonly trustsAll: boolean;
   /** Whether the request has X-Forwarded-For and the application ignores it. */
   readonly ignoresProxy: boolean;
+  /** Whether the address is that of a trusted proxy. Called only for a denial. */
+  isProxy(): boolean;
   /** An example of the framework's setting for proxies, for messages. */
   readonly example: string;
 }
@@ -31,7 +34,8 @@ const DEFAULTS = { ipv6Prefix: DEFAULT_IPV6_PREFIX, warn: emitWarning };
  * @throws TidegateError INVALID_REQUEST, field "key", if the address is no IP address.
  */
 export function clientKey(request: object, client: Client): string {
-  const { ipv6Prefix, warn } = visitOf(request)?.settings ?? DEFAULTS;
+  const visit = visitOf(request);
+  const { ipv6Prefix, warn } = visit?.settings ?? DEFAULTS;
   const { address, example } = client;
   if (client.trustsAll) {
     const message =
@@ -46,6 +50,7 @@ export function clientKey(request: object, client: Client): string {
     reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
   }
   const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
+  if (key && visit && !client.trustsAll) visit.client = { key, isProxy: client.isProxy };
   if (key !== undefined) return key;
   const wrong = "must come from an IPv4 or IPv6 address";
   const remedy =
@@ -100,6 +105,7 @@ export function forwardedKey(
     address: isTrusted && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
     trustsAll: typeof proxies !== "number" && proxies.some((range) => range.endsWith("/0")),
     ignoresProxy: !isTrusted && Boolean(forwardedFor),
+    isProxy: () => isTrusted && lacksClient(String(forwardedFor ?? ""), proxies),
     example: typeof proxies === "number" ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
   });
 }

@@ -5,6 +5,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { Cost, HintedLimiter, PolicyDescription } from "../../limiter.ts";
 import { invalid, show } from "../../options/problem.ts";
+import { proxyDeniedMessage } from "../../options/trusted-proxies.ts";
 import { SHORT_QUEUE, validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock, dateAfter } from "../../runtime/system-clock.ts";
@@ -132,7 +133,7 @@ export class Guard<Request extends object, Response> {
       const headers = formatHeaders(settings, question.description, decision);
       visit.checks = [{ limiter, questions, decision, headers }];
       publish?.(request, response, decision, headers);
-      return decision.allowed ? "proceed" : decision;
+      return resultOf(visit, decision);
     };
   }
 
@@ -149,7 +150,9 @@ export class Guard<Request extends object, Response> {
     const { limiter, skip, policy, key } = this.#options;
     if (await skip?.(request)) return "proceed";
     await limiter.connecting?.();
-    const policies = policyList(typeof policy === "function" ? await policy(request) : policy);
+    const chosen = typeof policy === "function" ? await policy(request) : policy;
+    if (Array.isArray(chosen) && chosen.length === 0) return "proceed";
+    const policies = policyList(chosen);
     requireByPolicy(this.#options, policies);
     const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
     return this.#count(request, response, policies, keys);
@@ -272,7 +275,7 @@ export class Guard<Request extends object, Response> {
     }
     visit.checks = visit.checks.length === 0 ? [check] : [...visit.checks, check];
     this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
-    return decision.allowed ? "proceed" : decision;
+    return resultOf(visit, decision);
   }
 
   async #fail(request: Request, response: Response, error: unknown): Promise<GuardResult> {
@@ -302,6 +305,14 @@ export function follow(
 /** Returns the header fields of all middlewares that have counted a request. */
 export function headersOf(request: object): Record<string, string> {
   return { ...combineHeaders(visitOf(request)?.checks ?? []) };
+}
+
+/** A proxy may send requests of its own, such as health checks. So only its denial is reported. */
+function resultOf({ client, settings }: Visit, decision: Decision): GuardResult {
+  if (decision.allowed) return "proceed";
+  if (client && decision.key.includes(client.key) && client.isProxy())
+    reportOnce(settings.warn, "TIDEGATE_PROXY_DENIED", proxyDeniedMessage(client.key));
+  return decision;
 }
 
 function formatHeaders(

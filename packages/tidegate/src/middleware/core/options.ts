@@ -28,7 +28,7 @@ export interface CommonOptions<Request, Name extends string = string> {
   /**
    * Name of a policy, a list of names, or a function that returns either. A list is decided as one: if one policy
    * denies, the others are not charged. With a list, `key`, `cost`, `plan`, `limits` and `refundWhen` must name
-   * their policies.
+   * their policies. If the function returns `[]`, the request passes, as with `skip`.
    */
   readonly policy:
     | NoInfer<Name>

@@ -17,6 +17,8 @@ export interface Visit {
   /** Settings of the latest middleware, for `clientIp()`. */
   settings: MiddlewareSettings;
   checks: readonly MiddlewareCheck[];
+  /** Set if that middleware has read the client's IP address. */
+  client?: { readonly key: string; isProxy(): boolean };
 }
 
 // A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
