@@ -21,6 +21,8 @@ import (
 var (
 	validURL   = regexp.MustCompile(`^https?://[^?#@\s]+$`)
 	validToken = regexp.MustCompile(`^[!-~]*$`)
+	// A variable that no program has expanded. A random token may contain "${x}".
+	placeholder = regexp.MustCompile(`^\$(\{.+\}|\(.+\)|[A-Z]+_[A-Z\d_]{3,})$|\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]`)
 )
 
 // Options configure a [Client]. Only URLs is required.
@@ -38,6 +40,8 @@ func (o Options) validate() error {
 	switch {
 	case len(o.URLs) == 0 || slices.ContainsFunc(o.URLs, func(url string) bool { return !validURL.MatchString(url) }):
 		return mistake(`URLs must look like "http://127.0.0.1:8080", without a user or a query`)
+	case placeholder.MatchString(o.Token):
+		return mistake(`Token has a placeholder such as ${NAME}; pass the token itself, such as os.Getenv("NAME")`)
 	case !validToken.MatchString(o.Token):
 		return mistake("Token must be printable ASCII without spaces; check for a trailing newline")
 	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:

@@ -73,6 +73,8 @@ func TestWrongOptionsAreNamed(t *testing.T) {
 		_, err := tidegate.New(options)
 		testservice.Equal(t, strings.Contains(fmt.Sprint(err), name+" must"), true)
 	}
+	_, err := tidegate.New(tidegate.Options{URLs: urls, Token: "${TOKEN}"})
+	testservice.Equal(t, strings.Contains(fmt.Sprint(err), "has a placeholder"), true)
 	for name, options := range map[string]tidegate.MiddlewareOptions{
 		"Policy":     {},
 		"TrustProxy": {Policy: "api", TrustProxy: -1},

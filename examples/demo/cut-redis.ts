@@ -2,7 +2,7 @@
 // Other clients of the Redis are not affected.
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
-import { optionError, parseRedisUrl, redactRedisUrl, withPath } from "tidegate/internal/options";
+import { optionError, parseRedisUrl, redactUrl, withPath } from "tidegate/internal/options";
 import type { FailingRedis } from "./failing-redis.ts";
 import { DemoError } from "./terminal.ts";
 
@@ -41,7 +41,7 @@ export async function cutConnectionsTo(url: string): Promise<FailingRedis> {
   };
   return {
     url: `redis://${login}127.0.0.1:${address.port}/${database}`,
-    name: `${redactRedisUrl(url)}, through a proxy on port ${address.port}`,
+    name: `${redactUrl(url)}, through a proxy on port ${address.port}`,
     states: { kill: "cut off", freeze: "stalled" },
     async kill() {
       await kill();
@@ -82,7 +82,7 @@ function readUrl(url: string) {
   if (kind !== "single" || tls) {
     throw new DemoError(
       `--redis must be one server without TLS, such as redis://127.0.0.1:6379, got "` +
-        `${redactRedisUrl(url)}": the demo puts a proxy in front of it`,
+        `${redactUrl(url)}": the demo puts a proxy in front of it`,
     );
   }
   const secret = password === undefined ? "" : `:${encodeURIComponent(password)}`;

@@ -4,7 +4,7 @@
 import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
 import { createSystemClock } from "tidegate/internal";
-import { redactRedisUrl } from "tidegate/internal/options";
+import { redactUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
 import { DemoError, formatDuration } from "./terminal.ts";
 import { within } from "./timers.ts";
@@ -59,7 +59,7 @@ export async function openNodes(
   const remedy = /password/.test(failure)
     ? "Pass it as redis://user:password@host:6379, or without the user if Redis has none."
     : "Is Redis running there? Without --redis, the demo starts a redis-server of its own.";
-  throw new DemoError(`--redis ${redactRedisUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`);
+  throw new DemoError(`--redis ${redactUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`);
 }
 
 /** Closes the nodes, but does not wait for a store that hangs. */

@@ -8,6 +8,7 @@ import {
   hasFallback,
   invalid,
   optionError,
+  rejectPlaceholder,
   validateDuration,
   validateWord,
 } from "tidegate/internal/options";
@@ -76,6 +77,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
   if (urls.length === 0 || urls.length > MAX_URLS)
     throw optionError("url", `1 to ${MAX_URLS} URLs`, urls.length);
   for (const url of urls) validateUrl(url, options);
+  rejectPlaceholder("token", token);
   if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
     const remedy = "check for a trailing newline";
     throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });

@@ -96,7 +96,6 @@ export {
   type PolicyFacts,
 } from "./traffic/policy-facts.ts";
 export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
-export { SOURCES } from "./traffic/sources.ts";
 export {
   CIRCUIT_LEVELS,
   hasOutage,

@@ -1,8 +1,8 @@
 import type { Limiter } from "tidegate";
 import { joinableOf, validateOptions } from "tidegate/internal";
-import { invalid, optionError } from "tidegate/internal/options";
+import { invalid, optionError, rejectPlaceholder } from "tidegate/internal/options";
 import { ApplicationNode } from "./application-node.ts";
-import { defaultName, isBuilding, serverlessVariable } from "./runtime/host.ts";
+import { defaultName, historySecret, isBuilding, serverlessVariable } from "./runtime/host.ts";
 
 /** Options of `joinDashboard`. */
 export interface JoinOptions {
@@ -54,6 +54,7 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
   if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name))
     throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
   if (isBuilding()) return;
+  rejectPlaceholder("TIDEGATE_HISTORY_SECRET", historySecret(), "set it to the secret itself");
   joinable.node ??= new ApplicationNode(limiter, { ...joinable, link }, name);
   return joinable.node.ready;
 }

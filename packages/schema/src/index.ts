@@ -49,7 +49,6 @@ export {
   policyName,
   policyWith,
 } from "./policies.ts";
-export { redactText } from "./redact.ts";
 export {
   type Check,
   checked,

@@ -1,9 +1,8 @@
 // Runs a schema, and returns all its problems as data. Each problem travels inside an issue of valibot.
 
 import { TidegateError } from "tidegate";
-import { type FieldProblem, show } from "tidegate/internal/options";
+import { type FieldProblem, redactText, show } from "tidegate/internal/options";
 import * as v from "valibot";
-import { redactText } from "./redact.ts";
 
 /** Checks any value, and converts it to `Output`. */
 export type Schema<Output = unknown> = v.GenericSchema<unknown, Output>;

@@ -2,6 +2,8 @@
 
 import {
   type DurationBounds,
+  HAS_PLACEHOLDER,
+  hasPlaceholder,
   optionError,
   parseDuration,
   validateDuration,
@@ -130,9 +132,10 @@ export function size(min: number, max: number, range: string): Schema<number> {
   return checked(check, { type: ["string", "integer"], pattern: SIZE.source });
 }
 
-/** Marks a string as secret: its problems show only its length. */
-export function secret<T>(schema: Schema<T>): Schema<T> {
+/** Marks a string as secret: its problems show only its length. `remedy` is for a placeholder in its place. */
+export function secret<T>(schema: Schema<T>, remedy = "write the value itself"): Schema<T> {
   return withRun(schema, (input, report) => {
+    if (hasPlaceholder(input)) return void report({ path: [], wrong: HAS_PLACEHOLDER, remedy });
     const written = input instanceof Unquoted ? input.source : input;
     const got = typeof written === "string" ? `${written.length} characters` : undefined;
     return parsePart(schema, input, (problem) =>

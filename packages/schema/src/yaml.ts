@@ -11,10 +11,9 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from "js-yaml";
-import { describeProblem } from "tidegate/internal/options";
+import { describeProblem, redactText } from "tidegate/internal/options";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
-import { redactText } from "./redact.ts";
 import { Unquoted } from "./values.ts";
 
 /** Enough for 32 levels of Envoy's descriptors, each with a map and a list. */

@@ -26,7 +26,7 @@ import { historyFeature } from "./node/history/history-settings.ts";
 import { peersFeature } from "./node/peers/peers-settings.ts";
 import { policyFeature } from "./node/policy-settings.ts";
 import { storeFeature } from "./node/store/store-settings.ts";
-import { telemetrySchema } from "./telemetry/telemetry-settings.ts";
+import { telemetrySchema, tracingFeature } from "./telemetry/telemetry-settings.ts";
 
 /** Most settings without effect to list. */
 const MAX_UNUSED = 20;
@@ -99,6 +99,7 @@ const FEATURES: readonly Feature<Configuration>[] = [
   accessFeature,
   tlsFeature,
   historyFeature,
+  tracingFeature,
   portsDiffer,
 ];
 

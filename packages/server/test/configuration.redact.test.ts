@@ -2,9 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { redactText } from "tidegate-schema";
+import { redactText, redactUrl } from "tidegate/internal/options";
 import { fc } from "tidegate-test-support/fast-check";
-import { redactRedisUrl } from "../../tidegate/src/options/redact-redis-url.ts";
 import { VARIABLES } from "../src/configuration.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 
@@ -78,6 +77,6 @@ test("a private key in place of its file is not shown", async () => {
 });
 
 test("a parameter with an @ is hidden whole", () => {
-  for (const redact of [redactText, redactRedisUrl])
+  for (const redact of [redactText, redactUrl])
     assert.equal(redact("redis://host?password=ab@cd"), "redis://***");
 });

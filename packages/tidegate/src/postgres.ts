@@ -2,7 +2,8 @@
 
 import { shareStore } from "./coordination/share-store.ts";
 import { optionError, validateOptions } from "./options/options.ts";
-import { invalid } from "./options/problem.ts";
+import { rejectPlaceholder } from "./options/placeholder.ts";
+import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
@@ -80,13 +81,25 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
   if (config === undefined) return { connectionString: validateUrl(url) };
   if (url !== undefined || typeof config !== "object" || config === null)
     throw invalid({ path: ["config"], expected: "the options of a pg.Client, in place of url" });
+  const { user, password, connectionString } = config as Record<string, unknown>;
+  rejectPlaceholder(["config", "user"], user);
+  rejectPlaceholder(["config", "password"], password);
+  rejectPlaceholderInUrl(["config", "connectionString"], String(connectionString));
   // The options of a Pool hide their password from a spread.
-  return { ...config, password: Reflect.get(config, "password") };
+  return { ...config, password };
+}
+
+function rejectPlaceholderInUrl(field: FieldName, url: string): void {
+  const [, user = "", password = ""] = /\/\/([^:]*):?(.*)@/.exec(url) ?? [];
+  // Both may also be parameters. Unlike decodeURIComponent, this parser accepts a stray "%", as pg does.
+  const parts = new URLSearchParams(`user=${user}&password=${password}&${url.split("?")[1]}`);
+  for (const part of parts.values()) rejectPlaceholder(field, part);
 }
 
 function validateUrl(url: unknown): string {
   const expected = "a URL such as postgres://user:password@host/database";
   if (typeof url !== "string" || url === "") throw optionError("url", expected, url);
+  rejectPlaceholderInUrl("url", url);
   // A Unix socket has no host.
   if (/^postgres(ql)?:\/\//.test(url) && URL.canParse(url.replace("@/", "@host/"))) return url;
   // The password of a malformed URL could be anywhere in it.

@@ -9,6 +9,8 @@ import {
   DEGRADED_MODES,
   listCounters,
   REMAINING_BOUNDS,
+  SOURCE_INDEX,
+  SOURCES,
 } from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
@@ -18,7 +20,6 @@ import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
 import { collectPolicyFacts, isStored, type PolicyFacts } from "./policy-facts.ts";
-import { SOURCE_INDEX, SOURCES } from "./sources.ts";
 import { StoreCircuits } from "./store-circuits.ts";
 import { MAX_KEYS, type PolicyTally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
@@ -173,6 +174,7 @@ export class ServiceTelemetry implements InternalTelemetry {
     const isOwn = this.#busiest.has(name);
     if (!isOwn) this.#others ??= new PolicyCounts(policy.own.facts);
     policy.counts = isOwn ? policy.own : this.#others!;
+    if (isStored(policy.own.facts)) policy.counts.facts = policy.own.facts;
     policy.traffic?.setDetailed(isOwn);
   }
 

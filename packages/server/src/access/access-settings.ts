@@ -1,7 +1,14 @@
 // The section `access`, and the tokens in environment variables. The settings keep only hashes of tokens, and no
 // problem shows a value that could be a token.
 
-import { describeProblem, didYouMean, formatPath, show } from "tidegate/internal/options";
+import {
+  describeProblem,
+  didYouMean,
+  formatPath,
+  HAS_PLACEHOLDER,
+  hasPlaceholder,
+  show,
+} from "tidegate/internal/options";
 import {
   convert,
   described,
@@ -63,7 +70,7 @@ const credentials = {
   tokenHash: optional(oneOrMany(convert(secret(hash), (value) => value.toLowerCase())), {
     description: "hashes of tokens, as `tidegate token new` prints them",
   }),
-  tokenVariable: optional(oneOrMany(secret(variable)), {
+  tokenVariable: optional(oneOrMany(secret(variable, "write only the name")), {
     description: "names of environment variables that hold tokens",
   }),
   certificate: optional(
@@ -190,6 +197,7 @@ function readAdminToken(callers: Callers, loading: Loading): Callers | undefined
 
 function readToken(value = ""): { readonly hash?: string; readonly wrong?: string } {
   const token = value.trim();
+  if (hasPlaceholder(token)) return { wrong: `${HAS_PLACEHOLDER}; set it to the token itself` };
   const isPrintable = /^[!-~]*$/.test(token);
   if (isPrintable && token.length >= MIN_TOKEN) return { hash: hashToken(token) };
   const got =

@@ -1,7 +1,7 @@
 // The results of the calls, as JSON.
 
 import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage } from "tidegate";
-import { SOURCES } from "tidegate-control";
+import { SOURCES } from "tidegate/internal/options";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";

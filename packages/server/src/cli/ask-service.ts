@@ -3,7 +3,7 @@
 import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
-import { redactText } from "tidegate-schema";
+import { redactUrl } from "tidegate/internal/options";
 import { formatDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
 import { distrustError, readCredentials } from "./credentials.ts";
@@ -39,7 +39,7 @@ export async function askService(
   const base = readUrl(url)?.href.replace(/\/+$/, "");
   if (base === undefined) {
     const right = "a URL without user or password, such as http://127.0.0.1:8080";
-    throw new CommandError(`--url must be ${right}, got "${redactText(url)}"`);
+    throw new CommandError(`--url must be ${right}, got "${redactUrl(url)}"`);
   }
   const credentials = isProbe ? PROBE : readCredentials(context);
   const signal = AbortSignal.timeout(TIMEOUT_MS);

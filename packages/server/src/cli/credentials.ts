@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
-import { messageOf } from "tidegate/internal/options";
+import { HAS_PLACEHOLDER, hasPlaceholder, messageOf } from "tidegate/internal/options";
 import { CommandError, type Context } from "./context.ts";
 
 /** The token of a client as a header, and its certificates in PEM. */
@@ -23,6 +23,8 @@ const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 /** @throws CommandError if the credentials cannot be used. */
 export function readCredentials({ environment, directory }: Context): Credentials {
   const token = environment.TIDEGATE_TOKEN?.trim() ?? "";
+  if (hasPlaceholder(token))
+    throw new CommandError(`TIDEGATE_TOKEN ${HAS_PLACEHOLDER}; set it to the token itself`);
   if (!/^[!-~]*$/.test(token)) {
     throw new CommandError(
       "TIDEGATE_TOKEN must hold one token, of ASCII characters without spaces",

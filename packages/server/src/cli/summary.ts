@@ -1,7 +1,7 @@
 // Describes a configuration, for the banner and for `tidegate config check`.
 
 import type { PolicyOptions } from "tidegate";
-import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/internal/options";
+import { formatPeerAddress, parseDuration, redactUrl } from "tidegate/internal/options";
 import { summarizeLimits } from "tidegate-control";
 import { formatDuration, formatNumber, formatPercent, listFirstNames } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
@@ -15,7 +15,7 @@ const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
 export function describeStore({ store, peers, data }: Configuration, isUnwritable = false): string {
-  if (store !== "memory") return redactRedisUrl(store);
+  if (store !== "memory") return redactUrl(store);
   const memory = peers === undefined ? "memory of this process" : "memory of each node";
   const lost = peers === undefined ? "lost when it stops" : "lost when all stop";
   if (!data.counts) return `${memory} (${lost})`;

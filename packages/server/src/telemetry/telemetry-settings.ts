@@ -1,8 +1,9 @@
 // The settings of the log and of tracing.
 
-import { optionError } from "tidegate/internal/options";
+import { HAS_PLACEHOLDER, hasPlaceholder, optionError } from "tidegate/internal/options";
 import { checked, optional, type SectionOf, section, whole, word } from "tidegate-schema";
 import { fileName } from "../config/file-name.ts";
+import type { Feature } from "../config/loading.ts";
 
 const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
   default: "info",
@@ -34,6 +35,18 @@ export const telemetrySchema = {
 };
 
 export type TelemetrySettings = SectionOf<typeof telemetrySchema>;
+
+/** The exporter reads its headers, such as an API key, from these variables itself. */
+export const tracingFeature: Feature<TelemetrySettings> = {
+  check({ tracing }, loading) {
+    for (const name of ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])
+      if (tracing?.url && loading.sources.environment[name]?.split(/=|%20/).some(hasPlaceholder))
+        loading.report("tracing.url", {
+          wrong: `uses ${name}, which ${HAS_PLACEHOLDER}`,
+          remedy: "write the secret itself",
+        });
+  },
+};
 
 /** The least severe level to log; "silent" logs nothing. */
 export type LogLevel = TelemetrySettings["log"]["level"];

@@ -14,6 +14,7 @@ export {
   formatNumber,
 } from "../algorithms/words.ts";
 export { isBlocked } from "../decisions/decision.ts";
+export { SOURCE_INDEX, SOURCES } from "../decisions/sources.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "../errors.ts";
 export { canonicalKey } from "../options/address-ranges.ts";
 export {
@@ -42,6 +43,7 @@ export {
   type PeerAddress,
   parsePeerAddress,
 } from "../options/peer-address.ts";
+export { HAS_PLACEHOLDER, hasPlaceholder, rejectPlaceholder } from "../options/placeholder.ts";
 export {
   describeProblem,
   type FieldName,
@@ -50,7 +52,7 @@ export {
   within,
   withPath,
 } from "../options/problem.ts";
-export { redactRedisUrl } from "../options/redact-redis-url.ts";
+export { redactText, redactUrl } from "../options/redact.ts";
 export {
   DEFAULT_KEY_PREFIX,
   parseRedisUrl,

@@ -1,23 +1,24 @@
 // The series under one value of the label `policy`.
 
 import type { Decision, Source } from "../decisions/decision.ts";
+import { SOURCES } from "../decisions/sources.ts";
 import { listCounters } from "../ports/counters.ts";
 import { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";
 import type { SeriesOf } from "./instruments.ts";
 
-/** Most series start at 0 with the policy, because a rate in Prometheus misses the event that creates its counter. */
+/** All series start at 0 with the policy, because a rate in Prometheus misses the event that creates its counter. */
 export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
   const of = (name: string, labels = {}) => seriesOf(name, { policy, ...labels });
   const hits = of("hits_total");
   const soft = of("soft_limited_total");
   const near = of("near_limit_total");
-  for (const [name, { needs }] of listCounters()) if (needs === undefined) of(`${name}_total`);
+  for (const [name] of listCounters()) of(`${name}_total`);
   // OpenTelemetry has no observable histogram. These gauges are the series that Prometheus stores for one.
   const buckets = REMAINING_BOUNDS.map((le) => of("token_bucket_size_bucket", { le: `${le}` }));
   const lastBucket = of("token_bucket_size_bucket", { le: "+Inf" });
   const count = of("token_bucket_size_count");
   const sum = of("token_bucket_size_sum");
-  const sources = new Map<Source, ReturnType<typeof addSource>>();
+  const sources = new Map(SOURCES.map((source) => [source, addSource(source)]));
 
   function addSource(source: Source) {
     return {
@@ -29,11 +30,8 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
 
   function decided(decision: Decision): void {
     const { source, remaining } = decision;
-    let requests = sources.get(source);
-    if (requests === undefined) {
-      requests = addSource(source);
-      sources.set(source, requests);
-    }
+    // A newer service may send a source that its client does not have.
+    const requests = sources.get(source) ?? addSource(source);
     (decision.allowed ? requests.allowed : requests.denied).value += 1;
     if (requests.degraded) requests.degraded.value += 1;
     if (!decision.allowed) hits.value += 1;

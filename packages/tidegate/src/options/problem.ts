@@ -8,7 +8,7 @@ import {
   formatPath,
   TidegateError,
 } from "../errors.ts";
-import { redactRedisUrl } from "./redact-redis-url.ts";
+import { redactUrl } from "./redact.ts";
 
 /** The name of an option or field, or its path. */
 export type FieldName = string | FieldPath;
@@ -81,7 +81,7 @@ export function show(value: unknown): string {
 
 function redact<T>(value: T): T | string {
   // "2001:db8::/32" is no URL.
-  return typeof value === "string" && /[^:]:\//.test(value) ? redactRedisUrl(value) : value;
+  return typeof value === "string" && /[^:]:\//.test(value) ? redactUrl(value) : value;
 }
 
 function clip(text: string): string {

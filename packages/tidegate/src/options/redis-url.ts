@@ -2,8 +2,9 @@
 
 import type { TidegateError } from "../errors.ts";
 import { optionError } from "./options.ts";
+import { rejectPlaceholder } from "./placeholder.ts";
 import { type FieldName, invalid } from "./problem.ts";
-import { redactRedisUrl } from "./redact-redis-url.ts";
+import { redactUrl } from "./redact.ts";
 
 /** A parsed Redis URL. */
 export interface RedisUrl {
@@ -51,6 +52,8 @@ export function parseRedisUrl(url: string): RedisUrl {
     sentinelUsername: parameters.get("sentinelUsername"),
     sentinelPassword: parameters.get("sentinelPassword"),
   };
+  for (const part of Object.values(address))
+    rejectPlaceholder("url", part, "pass the complete URL, to the service in TIDEGATE_STORE");
   if (kind !== "sentinel" && /(^|&)sentinel/.test(query)) {
     throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
   }
@@ -134,7 +137,7 @@ function parseNode(text: string, kind: RedisUrl["kind"], url: string) {
 }
 
 function urlError(expected: string, url: unknown): TidegateError {
-  const got = typeof url === "string" ? `"${redactRedisUrl(url).slice(0, 200)}"` : String(url);
+  const got = typeof url === "string" ? `"${redactUrl(url).slice(0, 200)}"` : String(url);
   const remedy = /^"postgres/i.test(got)
     ? 'for PostgreSQL, use postgresStore from "tidegate/postgres"'
     : undefined;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseRedisUrl, redactRedisUrl } from "tidegate/internal/options";
+import { parseRedisUrl, redactUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
 
 const plain = {
@@ -162,5 +162,5 @@ test("redacts only the user, the password and the parameters", () => {
     ["redis://:secret", "redis://:***"],
     ["redis://:s3\ncret@host", "redis://***@host"],
   ];
-  for (const [url, expected] of table) assert.equal(redactRedisUrl(url!), expected);
+  for (const [url, expected] of table) assert.equal(redactUrl(url!), expected);
 });

@@ -2,7 +2,7 @@
 
 import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { messageOf, redactRedisUrl } from "tidegate/internal/options";
+import { messageOf, redactUrl } from "tidegate/internal/options";
 import { connectRedis } from "tidegate/internal/redis";
 import { type ChangeLog, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
@@ -83,7 +83,7 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
           "blocked; if it has such keys, block them with `tidegate block`",
       );
   }
-  stdout.write(`Migrated to ${redactRedisUrl(settings.store)}.\n`);
+  stdout.write(`Migrated to ${redactUrl(settings.store)}.\n`);
   return EXIT.ok;
 }
 

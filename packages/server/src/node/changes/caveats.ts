@@ -75,16 +75,13 @@ export function findCaveat(
   if (kind === "grant" && looksLikePattern(key))
     return "only for this exact key: a grant takes no pattern";
   const current = live?.overrides.get(key);
-  if (kind === "plan")
-    return current?.blocked || current?.unlimited || current?.only
-      ? "only after the other override of the key has ended"
-      : undefined;
-  if (!(value as OverrideDefinition).blocked) return undefined;
-  if (live?.definition.shadow) return "the policy has shadow: true, and allows blocked keys too";
-  const hasOthers =
-    (live?.overrides.size ?? 0) > (current ? 1 : 0) && live?.definition.plans !== undefined;
+  if (kind === "plan" && (current?.blocked || current?.unlimited || current?.only))
+    return "only after the other override of the key has ended";
+  if ((value as OverrideDefinition).blocked && live?.definition.shadow)
+    return "the policy has shadow: true, and allows blocked keys too";
   const isMany = key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));
-  return hasOthers && isMany
+  const hasOthers = (live?.overrides.size ?? 0) > (current ? 1 : 0);
+  return kind !== "grant" && hasOthers && isMany
     ? "not for keys that have a plan or another override of their own"
     : undefined;
 }

@@ -27,7 +27,10 @@ const entries = {
     description: "how the history keeps keys: `plain`, `hashed` with `history.secret`, or `off`",
   }),
   secret: optional(
-    secret(text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
+    secret(
+      text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/),
+      "set TIDEGATE_HISTORY_SECRET to the secret itself",
+    ),
     { description: "for `history.keys: hashed`: at least 16 characters, the same on all nodes" },
   ),
 };

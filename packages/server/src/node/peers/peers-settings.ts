@@ -43,8 +43,9 @@ const secretLine = text(
   new RegExp(`^${SECRET}(,${SECRET})*$`),
 );
 /** A variable needs the commas. They separate in the file too, so that a value means the same in both. */
-const secrets = convert(oneOrMany(secret(secretLine)), (lines): readonly string[] =>
-  lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
+const secrets = convert(
+  oneOrMany(secret(secretLine, "set TIDEGATE_PEERS_SECRET to the secret itself")),
+  (lines): readonly string[] => lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
 );
 
 const tls = {

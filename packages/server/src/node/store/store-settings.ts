@@ -8,6 +8,8 @@ import {
   DEFAULT_KEY_PREFIX,
   dependsOnNodes,
   didYouMean,
+  HAS_PLACEHOLDER,
+  hasPlaceholder,
   invalid,
   parseRedisUrl,
   show,
@@ -160,7 +162,9 @@ function checkPasswordFile(file: string, loading: Loading): string {
       got: `${show(path)}: ${reason}`,
     });
   try {
-    if (readPassword(path) === "") report("it is empty");
+    const password = readPassword(path);
+    if (password === "") report("it is empty");
+    if (hasPlaceholder(password)) report(`it ${HAS_PLACEHOLDER}`);
   } catch (error) {
     report(whyUnreadable(error));
   }

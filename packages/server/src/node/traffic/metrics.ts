@@ -1,13 +1,17 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
-import { type CountedFeature, DEGRADED_MODES, listCounters } from "tidegate/internal/options";
+import {
+  type CountedFeature,
+  DEGRADED_MODES,
+  listCounters,
+  SOURCES,
+} from "tidegate/internal/options";
 import {
   CIRCUIT_LEVELS,
   isStored,
   type PolicyCounts,
   type PolicyFacts,
   type ServiceTelemetry,
-  SOURCES,
 } from "tidegate-control";
 import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 
@@ -54,15 +58,14 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
 }
 
 /**
- * If a counter appears with its first event, Prometheus misses that event in rates. So the usual source of a policy has
- * both series from the start. Any other source gets them with its first decision.
+ * If a counter appears with its first event, Prometheus misses that event in rates. So a policy that uses the store
+ * has the series of all sources from the start.
  */
 function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
   return SOURCES.flatMap((source, index) => {
     const counts = [allowed[index]!, denied[index]!] as const;
-    // Under hybrid, the store decides each request that gets no credit.
-    const isUsual = source === facts.source || (source === "store" && isStored(facts));
-    if (!isUsual && counts[0] + counts[1] === 0) return [];
+    const isPossible = source === facts.source || isStored(facts);
+    if (!isPossible && counts[0] + counts[1] === 0) return [];
     return [
       { labels: { policy, allowed: "true", source }, value: counts[0] },
       { labels: { policy, allowed: "false", source }, value: counts[1] },

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { inDirectory } from "../../config/support.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { inDirectory, POLICIES } from "../../config/support.ts";
 import { execute, runHere } from "../support.ts";
 
 const EXAMPLE = fileURLToPath(new URL("../../../tidegate.example.yaml", import.meta.url));
@@ -121,11 +122,29 @@ test("--ping exits with 2 unless Redis can decide a check", {
       [redis.url, /^0 $/],
       [redis.url.replace("//", "//reader:typo@"), /^2 .*redis:..[^ ]*\*\*\*@.*WRONGPASS/],
       [redis.url.replace("//", "//reader:pw@"), /^2 .*NOPERM/],
+      [redis.url.replace(":", "+cluster:"), /^2 .*use a redis:.. URL/],
       ["redis://127.0.0.1:1", /^2 .*ECONNREFUSED/],
     ] as const) {
       const args = ["config", "check", "a.yaml", "--ping"];
       const { code, stderr } = await runHere(args, { TIDEGATE_STORE: store }, directory);
       assert.match(`${code} ${stderr}`, expected);
+    }
+  });
+});
+
+test("--ping fails for each node of a Cluster under redis://", {
+  skip: withoutRedis || onlyLong,
+}, async (context) => {
+  const cluster = await startRedisCluster();
+  context.after(() => cluster.stop());
+  await inDirectory({ "a.yaml": POLICIES }, async (directory) => {
+    for (const { url } of [cluster, ...cluster.nodes]) {
+      const args = ["config", "check", "a.yaml", "--ping"];
+      const { code, stderr } = await runHere(args, { TIDEGATE_STORE: url }, directory);
+      assert.match(
+        `${code} ${stderr}`,
+        url === cluster.url ? /^0 $/ : /^2 .*use a redis\+cluster:/,
+      );
     }
   });
 });

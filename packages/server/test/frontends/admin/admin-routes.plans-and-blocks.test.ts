@@ -86,10 +86,16 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
   await assert.rejects(remove({ key: "a" }), /404 .* is only a plan/);
   await remove({ key: "a", plan: true });
   assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
-  assert.match(
-    (await node.override({ key: "*", blocked: true })).summary,
-    /not for keys that have a plan/,
-  );
+  for (const effect of [
+    { plan: "team" },
+    { limits: bucket(7) },
+    { unlimited: true },
+    { blocked: true },
+  ])
+    assert.match(
+      (await node.override({ key: "*", ...effect })).summary,
+      /not for keys that have a plan/,
+    );
 });
 
 test("a raised limit keeps the other limits of the key's plan, from the file or from a change", async (context) => {

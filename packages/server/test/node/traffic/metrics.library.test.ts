@@ -3,15 +3,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { CircuitState, Warning } from "tidegate";
+import { type CircuitState, createLimiter, fixedWindow, type Warning } from "tidegate";
 import type { GossipStatus, InternalTelemetry } from "tidegate/internal";
-import { REMAINING_BOUNDS } from "tidegate/internal/options";
+import { REMAINING_BOUNDS, SOURCES } from "tidegate/internal/options";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { GossipCounts } from "../../../../control/src/traffic/gossip-counts.ts";
 import { collectPolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
-import { SOURCES } from "../../../../control/src/traffic/sources.ts";
 import { Overload } from "../../../src/calls/overload.ts";
 import { gossipMetrics } from "../../../src/node/peers/gossip-metrics.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
@@ -126,6 +125,25 @@ test("policies and nodes beyond the first hundred share a label", async () => {
   assert.equal(series.get('rate_limiter_hits_total{policy="p99"}'), 2);
   assert.equal(series.get('rate_limiter_hits_total{policy="(other)"}'), 100);
   assert.equal(series.get('rate_limiter_store_circuit_state{node="(other)"}'), 2);
+});
+
+test("the series of a policy begin at 0, also if it is added later", async () => {
+  const { telemetry, scrape } = watch();
+  const policy = { limits: [fixedWindow({ limit: 1, window: "1m" })] };
+  const limiter = createLimiter({ telemetry, policies: { api: policy } });
+  for (let index = 0; index < 200; index += 1) limiter.setPolicy(`p${index}`, policy);
+  await limiter.check({ policy: "p199", key: "k" });
+  const series = readSeries(await scrape());
+  for (const name of ["api", "p0", "p199"]) {
+    for (const source of SOURCES)
+      assert.equal(
+        series.get(
+          `rate_limiter_request_total{policy="${name}",allowed="false",source="${source}"}`,
+        ),
+        0,
+      );
+    assert.equal(series.get(`rate_limiter_degraded_total{policy="${name}",mode="allow"}`), 0);
+  }
 });
 
 test("a single ping starts no count, which the alert TidegateStoreDown would see stand still", async () => {

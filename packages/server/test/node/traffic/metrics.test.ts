@@ -111,10 +111,10 @@ test("flags that a policy can set have a series from the start", async () => {
   assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was allowed");
 });
 
-test("a hybrid policy has the series of credit and of the store from the start", async () => {
+test("a hybrid policy has the series of all sources from the start", async () => {
   const telemetry = new ServiceTelemetry({ hot: { ...LOCAL, source: "credit" } });
   const series = readSeries(await metricsOf(telemetry));
-  for (const source of ["credit", "store"])
+  for (const source of ["credit", "store", "cache", "fail-open", "overload", "local"])
     assert.equal(
       series.get(`rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`),
       0,

@@ -4,6 +4,7 @@
 import type { Policy } from "../../policy/policy.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
+import { type InspectServer, readInfo } from "./inspect-server.ts";
 import { KEY_VERSION } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import type { RedisCommands } from "./redis-commands.ts";
@@ -23,14 +24,9 @@ since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
 redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${DAY_US / 1_000})
 return since .. ' ' .. writes .. ' ' .. (format or '')`;
 
-/** A script, because twemproxy closes the connection on INFO. Returns "" if the user may not call that. */
-const AOF_ENABLED = `
-local info = redis.pcall('INFO', 'persistence')
-return type(info) == 'string' and string.match(info, 'aof_enabled:(%d)') or ''`;
-
-const EVICTED = `
-local info = redis.pcall('INFO', 'stats')
-return type(info) == 'string' and string.match(info, 'evicted_keys:(%d+)') or 0`;
+async function writeMark(commands: RedisCommands, key: string): Promise<string[]> {
+  return String(await commands.send(key, ["EVAL", MARK, "1", key], CALL_TIMEOUT_MS)).split(" ");
+}
 
 const LOST: Warning = {
   code: "TIDEGATE_STORE_LOST_DATA",
@@ -51,9 +47,7 @@ export async function findOtherVersion(
   commands: RedisCommands,
   prefix: string,
 ): Promise<Warning | undefined> {
-  const key = `${prefix}:{ping}:mark`;
-  const mark = await commands.send(key, ["EVAL", MARK, "1", key], CALL_TIMEOUT_MS).catch(() => "");
-  const [, , format] = String(mark).split(" ");
+  const [, , format] = await writeMark(commands, `${prefix}:{ping}:mark`).catch(() => []);
   return format && format !== KEY_VERSION ? otherVersion(format) : undefined;
 }
 
@@ -62,6 +56,8 @@ export interface DataWatchOptions {
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;
   readonly prefix: string;
   readonly listeners: Pick<Listeners, "all">;
+  /** Runs in each inspection, because the settings of a server can change at any time. */
+  readonly inspectServer?: InspectServer;
 }
 
 export class DataWatch {
@@ -95,7 +91,7 @@ export class DataWatch {
 
   /** Never rejects. */
   async inspect(now: number): Promise<void> {
-    const { shards, prefix, listeners } = this.#options;
+    const { shards, prefix, listeners, inspectServer } = this.#options;
     if (!shards.isKnown) return;
     this.#inspectedAt = now;
     this.#waitUs = REPEAT_US;
@@ -104,6 +100,7 @@ export class DataWatch {
       for (const telemetry of listeners.all) telemetry.onWarning?.(warning);
     };
     const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
+    for (const key of keys) void inspectServer?.(key);
     const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;
     const [isVolatile, ...losses] = await Promise.all([
       isAsked && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
@@ -121,7 +118,7 @@ export class DataWatch {
 
   async #isLost(key: string, at: number): Promise<boolean> {
     const last = this.#marks.get(key);
-    const [since = "", writes, format] = (await this.#run(MARK, key)).split(" ");
+    const [since = "", writes, format] = await writeMark(this.#options.commands, key);
     if (format && format !== KEY_VERSION) this.#otherFormat = format;
     this.#marks.set(key, { since, writes: Number(writes), at });
     // Fewer writes show an older snapshot.
@@ -131,7 +128,8 @@ export class DataWatch {
 
   /** A restart resets the count of evicted keys. So if there are any, only the mark may be gone. */
   async #explainLoss(key: string): Promise<Warning> {
-    const count = await this.#run(EVICTED, key).catch(() => "0");
+    const info = await readInfo(this.#options.commands, key, "stats").catch(() => "");
+    const count = /^evicted_keys:(\d+)/m.exec(info)?.[1] ?? "0";
     if (count === "0") return LOST;
     const message =
       `Redis is full, and has evicted ${count} keys since its start. The affected keys start again with their ` +
@@ -140,13 +138,8 @@ export class DataWatch {
   }
 
   async #lacksAppendOnlyFile(key: string): Promise<boolean> {
-    const enabled = await this.#run(AOF_ENABLED, key);
+    const info = await readInfo(this.#options.commands, key, "persistence");
     this.#isPersistenceKnown = true;
-    return enabled === "0";
-  }
-
-  async #run(script: string, key: string): Promise<string> {
-    const args = ["EVAL", script, "1", key];
-    return String(await this.#options.commands.send(key, args, CALL_TIMEOUT_MS));
+    return info.includes("aof_enabled:0");
   }
 }

@@ -2,6 +2,9 @@
 
 import { messageOf, TidegateError, unavailable } from "../../errors.ts";
 
+export const NO_MOCK =
+  "a mock such as ioredis-mock cannot run Tidegate's scripts, so test in memory: leave out the store";
+
 /** Creates the error for a failed call. `cluster` is true if the client supports a Cluster. */
 export function storeUnavailable(cause: unknown, cluster: boolean): TidegateError {
   if (cause instanceof TidegateError) return cause;
@@ -19,6 +22,12 @@ function findRemedy(reason: string, cluster: boolean): string | undefined {
   if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
     return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
   }
+  if (/cluster support disabled|unknown command .sentinel/i.test(reason))
+    return "it is a single Redis; use a redis:// URL";
+  if (/unknown command .eval/i.test(reason))
+    return "the server runs no scripts; if it is a Sentinel, use redis+sentinel://hosts/master-name";
+  if (/\bREADONLY\b/.test(reason))
+    return "it is a replica; if this persists, use the URL of the primary";
   if (/\bSELECT \d+ failed: (?!NOAUTH|NOPERM|LOADING)/.test(reason)) {
     return "the server has no such database; remove the number from the url, and set a prefix instead";
   }

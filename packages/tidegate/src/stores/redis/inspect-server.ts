@@ -2,17 +2,17 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import { findOtherVersion } from "./data-watch.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
 /** A script, because twemproxy closes the connection on INFO. A section is empty if the user may not call that. */
 const INFO = `
-local function read(section)
+local text = ''
+for _, section in ipairs(ARGV) do
   local info = redis.pcall('INFO', section)
-  return type(info) == 'string' and info or ''
+  if type(info) == 'string' then text = text .. info end
 end
-return read('memory') .. read('replication')`;
+return text`;
 
 const ACTIVE_REPLICA: Warning = {
   code: "TIDEGATE_REDIS_ACTIVE_ACTIVE",
@@ -22,29 +22,34 @@ const ACTIVE_REPLICA: Warning = {
     "all nodes, or a separate Redis in each region.",
 };
 
-interface Inspection {
-  readonly commands: RedisCommands;
-  /** Any key of the server. */
-  readonly key: string;
-  readonly prefix: string;
-  readonly clock: Clock;
-  readonly warn: (warning: Warning) => void;
+/** Returns sections of INFO from the server that has a key. */
+export async function readInfo(commands: RedisCommands, key: string, ...sections: string[]) {
+  return String(await commands.send(key, ["EVAL", INFO, "1", key, ...sections], CALL_TIMEOUT_MS));
 }
 
-/** Returns the round trip in milliseconds; undefined if the call fails. */
-export async function inspectServer(inspection: Inspection): Promise<number | undefined> {
-  const { commands, key, prefix, clock, warn } = inspection;
-  const sentAt = clock.now();
-  const reply = commands.send(key, ["EVAL", INFO, "1", key], CALL_TIMEOUT_MS);
-  if (commands.isServerless)
-    findOtherVersion(commands, prefix).then((warning) => warning && warn(warning));
-  const info = await reply.then(String, () => undefined);
-  if (info === undefined) return undefined;
-  const policy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
-  const message =
-    `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
-    "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
-  if (policy !== "noeviction") warn({ code: "TIDEGATE_REDIS_EVICTS", message });
-  if (/^role:active-replica/m.test(info)) warn(ACTIVE_REPLICA);
-  return Math.ceil((clock.now() - sentAt) / 1_000);
+/** Inspects the server that has a key. Returns the round trip in milliseconds; undefined if the call fails. */
+export type InspectServer = (key: string) => Promise<number | undefined>;
+
+export function createInspector(
+  commands: RedisCommands,
+  clock: Clock,
+  warn: (warning: Warning) => void,
+): InspectServer {
+  const reported = new Set<string>();
+  const warnOnce = (warning: Warning) => {
+    if (!reported.has(warning.message)) warn(warning);
+    reported.add(warning.message);
+  };
+  return async (key) => {
+    const sentAt = clock.now();
+    const info = await readInfo(commands, key, "memory", "replication").catch(() => undefined);
+    if (info === undefined) return undefined;
+    const policy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
+    const message =
+      `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
+      "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
+    if (policy !== "noeviction") warnOnce({ code: "TIDEGATE_REDIS_EVICTS", message });
+    if (/^role:active-replica/m.test(info)) warnOnce(ACTIVE_REPLICA);
+    return Math.ceil((clock.now() - sentAt) / 1_000);
+  };
 }

@@ -8,7 +8,7 @@ import { invalid } from "../../options/problem.ts";
 import type { RedisUrl } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import { type Login, sentinelConnector, serverConnector } from "./connectors.ts";
-import { isReadOnly } from "./faults.ts";
+import { isReadOnly, NO_MOCK } from "./faults.ts";
 import { READ_MS } from "./rotating-password.ts";
 
 /** Time limit of one call, from request to reply, in milliseconds. */
@@ -63,6 +63,8 @@ export function reconnectMs(failures: number, random: Random): number {
 export function openIoredis(login: Login, delayMs: () => number) {
   const { address, tls } = login;
   const { Redis, Cluster, Command } = loadIoredis();
+  if (Command?.prototype?.toWritable === undefined)
+    throw invalid({ path: ["url"], wrong: "needs the real ioredis", remedy: NO_MOCK });
   // Version 4 does not pass a command its connection, so OwnCall could not close one that hangs.
   if (Command.prototype.toWritable.length === 0) {
     const remedy = "upgrade ioredis, or pass a client";

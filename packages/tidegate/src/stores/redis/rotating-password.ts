@@ -1,4 +1,5 @@
 import { messageOf } from "../../errors.ts";
+import { HAS_PLACEHOLDER, hasPlaceholder } from "../../options/placeholder.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
@@ -30,6 +31,7 @@ export class RotatingPassword {
     try {
       const value = await this.#read();
       if (typeof value !== "string" || value === "") throw new Error("it is empty, or no string");
+      if (hasPlaceholder(value)) throw new Error(`it ${HAS_PLACEHOLDER}`);
       this.#value = value;
       this.failure = undefined;
     } catch (error) {

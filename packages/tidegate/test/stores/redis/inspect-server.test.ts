@@ -7,10 +7,13 @@ import { createKeyNames } from "../../../src/stores/redis/key.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 
-/** Pings a Redis that answers INFO with this text three times, and returns the warnings. */
-async function warningsOf(info: string | Error): Promise<string[]> {
+/** Pings a Redis that answers INFO with this text, and after a minute with `later`. It returns the warnings. */
+async function warningsOf(first: string | Error, later = first): Promise<string[]> {
+  let info = first;
+  const clock = createManualClock();
   const warnings: string[] = [];
   const send = async (_key: string, [, script]: string[]) => {
+    if (script!.includes("since")) return `1 ${clock.now()}`;
     if (!script!.includes("'INFO'")) return [1];
     if (info instanceof Error) throw info;
     return info;
@@ -24,12 +27,17 @@ async function warningsOf(info: string | Error): Promise<string[]> {
       maxBatch: 128,
       scheduler: { afterTick: () => {} },
       timer: { after: () => () => {} },
-      clock: createManualClock(),
+      clock,
+      watchesData: true,
     },
   );
   store.attach({ onWarning: ({ message }) => void warnings.push(message) });
-  for (let time = 0; time < 3; time += 1) await store.ping();
-  await settled();
+  for (let time = 0; time < 3; time += 1) {
+    await store.ping();
+    await settled();
+    info = later;
+    clock.advanceMs(60_000);
+  }
   return warnings;
 }
 
@@ -46,4 +54,9 @@ for (const policy of ["volatile-lru", "volatile-ttl", "allkeys-lfu"]) {
 test("noeviction causes no warning, nor does a user without the permission for INFO", async () => {
   assert.deepEqual(await warningsOf(about("noeviction")), []);
   assert.deepEqual(await warningsOf(new Error("NOPERM")), []);
+});
+
+test("a policy that is set at run time causes the same warning", async () => {
+  const evicting = about("volatile-ttl");
+  assert.deepEqual(await warningsOf(about("noeviction"), evicting), await warningsOf(evicting));
 });

@@ -4,7 +4,7 @@
  * Returns a URL that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
  * parameters. It hides too much rather than too little, because the URL may be malformed.
  */
-export function redactRedisUrl(url: string): string {
+export function redactUrl(url: string): string {
   const schemeEnd = url.indexOf(":") + 1;
   const from = schemeEnd + /^\/*/.exec(url.slice(schemeEnd))![0].length;
   const at = url.lastIndexOf("@");
@@ -17,4 +17,11 @@ export function redactRedisUrl(url: string): string {
   // "redis://:password" and "redis://host:password" lack the "@host". So text in place of a port is hidden unless it is
   // a port number.
   return at < 0 ? bare.replace(/([^:[]):(?!\d{1,5}(?:[,/?#]|$)|\/\/)[^,/\][]+/g, "$1:***") : bare;
+}
+
+/** Redacts each word of a message that may be a URL. */
+export function redactText(text: string): string {
+  return text.replace(/[^\s"']+/g, (word) =>
+    /^[^:]*:.*@|:\/\//.test(word) ? redactUrl(word) : word,
+  );
 }

@@ -1,4 +1,4 @@
-import type { Source } from "tidegate";
+import type { Source } from "./decision.ts";
 
 /** A number for each source of decisions, for counters. */
 export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
