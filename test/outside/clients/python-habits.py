@@ -47,6 +47,10 @@ class Calls(unittest.TestCase):
                 client.settle(reservation, {"tokens": call_model()})
         self.assertEqual(client.check("llm", "user:42", cost={"tokens": 0}).remaining, 700)
 
+    def test_a_placeholder_is_no_token(self):
+        self.assertRaisesRegex(ValueError, "has a placeholder", Client, URL, token="${TOKEN}")
+        Client(URL, token="k${x}9!")
+
     def test_a_block_releases_its_permit_however_it_ends(self):
         with self.client.reserve("jobs", "a") as reservation:
             self.assertTrue(reservation)

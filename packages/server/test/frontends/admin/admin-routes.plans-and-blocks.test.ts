@@ -91,11 +91,11 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
     { limits: bucket(7) },
     { unlimited: true },
     { blocked: true },
-  ])
-    assert.match(
-      (await node.override({ key: "*", ...effect })).summary,
-      /not for keys that have a plan/,
-    );
+  ]) {
+    const change = await node.override({ key: "*", ...effect });
+    assert.match(change.summary, /not for keys that have a plan/);
+    await node.undo(change);
+  }
 });
 
 test("a raised limit keeps the other limits of the key's plan, from the file or from a change", async (context) => {

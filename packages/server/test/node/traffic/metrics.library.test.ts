@@ -130,7 +130,7 @@ test("policies and nodes beyond the first hundred share a label", async () => {
 test("the series of a policy begin at 0, also if it is added later", async () => {
   const { telemetry, scrape } = watch();
   const policy = { limits: [fixedWindow({ limit: 1, window: "1m" })] };
-  const limiter = createLimiter({ telemetry, policies: { api: policy } });
+  const limiter = createLimiter<string>({ telemetry, policies: { api: policy } });
   for (let index = 0; index < 200; index += 1) limiter.setPolicy(`p${index}`, policy);
   await limiter.check({ policy: "p199", key: "k" });
   const series = readSeries(await scrape());

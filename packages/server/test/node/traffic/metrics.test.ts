@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { SOURCES } from "tidegate/internal/options";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import type { PolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
@@ -122,6 +123,16 @@ test("a hybrid policy has the series of all sources from the start", async () =>
   assert.ok(telemetry.storeCalls.has("announce"), "its nodes count each other");
 });
 
+test("a policy that is added later has its series at once, also under the label of all others", async () => {
+  const telemetry = new ServiceTelemetry({});
+  for (let index = 0; index <= 150; index += 1)
+    telemetry.setPolicy(`p${index}`, { ...LOCAL, source: index % 150 === 0 ? "store" : "local" });
+  const found = (await metricsOf(telemetry)).match(
+    /[^"]+(?=",allowed="false",source="cache"\} 0)/g,
+  );
+  assert.deepEqual(found, ["p0", "(other)"]);
+});
+
 test("an unknown policy creates no series", async () => {
   const telemetry = new ServiceTelemetry({ api: LOCAL });
   const before = Object.keys(await flagSeries(telemetry));
@@ -135,7 +146,7 @@ test("an unknown policy creates no series", async () => {
   assert.equal((await flagSeries(telemetry))['rate_limiter_hits_total{policy="api"}'], 1);
 });
 
-test("the usual sources have a series before the first request", async () => {
+test("the possible sources have a series before the first request", async () => {
   const telemetry = new ServiceTelemetry({ api: { ...LOCAL, source: "store" }, login: LOCAL });
   const series = readSeries(await metricsOf(telemetry));
   const names = /^rate_limiter_(request|redis_operations)_total/;
@@ -143,8 +154,10 @@ test("the usual sources have a series before the first request", async () => {
   assert.deepEqual(
     zeros.map(([name]) => name.replace(names, "")),
     [
-      '{policy="api",allowed="true",source="store"}',
-      '{policy="api",allowed="false",source="store"}',
+      ...SOURCES.flatMap((source) => [
+        `{policy="api",allowed="true",source="${source}"}`,
+        `{policy="api",allowed="false",source="${source}"}`,
+      ]),
       '{policy="login",allowed="true",source="local"}',
       '{policy="login",allowed="false",source="local"}',
       '{operation="evalsha",status="ok"}',
