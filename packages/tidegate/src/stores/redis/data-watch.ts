@@ -43,12 +43,13 @@ const otherVersion = (format: string): Warning => ({
 });
 
 /** In place of a watch, a serverless store writes one mark in each process. Never rejects. */
-export async function findOtherVersion(
+export async function warnOfOtherVersion(
   commands: RedisCommands,
   prefix: string,
-): Promise<Warning | undefined> {
+  warn: (warning: Warning) => void,
+): Promise<void> {
   const [, , format] = await writeMark(commands, `${prefix}:{ping}:mark`).catch(() => []);
-  return format && format !== KEY_VERSION ? otherVersion(format) : undefined;
+  if (format && format !== KEY_VERSION) warn(otherVersion(format));
 }
 
 export interface DataWatchOptions {

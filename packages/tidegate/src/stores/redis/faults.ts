@@ -83,3 +83,8 @@ export function isSlotMoving(reason: string): boolean {
 export function isReadOnly(error: Error): boolean {
   return /\bREADONLY\b/.test(error.message);
 }
+
+/** Whether a call has failed because another node of a Cluster has its key. */
+export function isRedirected(call: PromiseSettledResult<unknown>): call is PromiseRejectedResult {
+  return call.status === "rejected" && /\bMOVED\b/.test(messageOf(call.reason));
+}
