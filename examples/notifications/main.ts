@@ -1,4 +1,5 @@
 // A notification service decides from memory, and reconciles with Redis now and then.
+// That stops a runaway job. For an exact cap and a digest, see docs/recipes/notifications.md.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";

@@ -31,6 +31,8 @@ def wait(key):
     finally:
         os.mkdir(key + " ended")
 `;
+/** Shortens the longest delay, and writes a line for each. */
+const SHORT_CAP = 'min(seconds, 0.2); print(__import__("sys").argv[0], file=open("delays", "a"))';
 /** By name: the code that starts a task, and the code that interrupts it. */
 const INTERRUPTIONS = {
   revoke: [
@@ -42,7 +44,7 @@ const INTERRUPTIONS = {
 };
 
 test(
-  "workers pause after a 429, and an interrupted task releases its permit",
+  "workers pause after a 429, tasks outlast a long denial, and an interrupted task releases its permit",
   { skip: onlyRelease },
   (t) =>
     followPage("docs/recipes/celery.md", async (terminal, block) => {
@@ -51,7 +53,7 @@ test(
       terminal.ports[6379] = redis.port;
       await terminal.run(`python3 -m pip install --quiet --target packages ${PACKAGES}`);
       await terminal.write("tidegate.yaml", block("policies:") + HOURLY);
-      await terminal.write("crm.py", block("def call_crm"));
+      await terminal.write("crm.py", block("def call_crm").replace("min(seconds, 60)", SHORT_CAP));
       await terminal.write("tasks.py", `${block("Celery(")}@app.task${WAIT}`);
       await terminal.write(
         "actors.py",
@@ -71,7 +73,9 @@ test(
       const calls: string[] = [];
       const api = createServer((request, response) => {
         calls.push(request.url!.slice(1));
-        response.writeHead(429, { "retry-after": calls.at(-1) }).end();
+        response
+          .writeHead(request.url === "/ok" ? 200 : 429, { "retry-after": calls.at(-1) })
+          .end();
       }).listen(0, "127.0.0.1");
       t.after(() => api.close());
       await once(api, "listening");
@@ -103,6 +107,14 @@ test(
             );
           });
       assert.equal(calls.length, 4);
+
+      await client.block(crm, "30d");
+      await run(`tasks.fetch.delay('${url}/ok'); actors.fetch.send('${url}/ok')`);
+      // Each task returns more often than its retries allow.
+      for (const name of ["celery", "dramatiq"])
+        await eventually(() => terminal.run(`test $(grep -c /${name}/ delays) -gt 4`));
+      await client.unblock(crm);
+      await eventually(() => assert.deepEqual(calls.slice(4), ["ok", "ok"]));
 
       await run(`actors.fetch.send('${url}/1800000000')`);
       await eventually(async () => assert.equal((await client.peek(crm)).limitName, "blocked"));

@@ -1,37 +1,26 @@
 // The code of docs/recipes/fair-shares.md, in memory and on Redis.
 
 import assert from "node:assert/strict";
-import { stripTypeScriptTypes } from "node:module";
 import { test } from "node:test";
 import {
   createLimiter,
   type Decision,
-  isCounted,
   type Limiter,
   type LimiterOptions,
   manualClock,
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
-import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { inEveryWorld } from "../../behaviour/traps/worlds.ts";
+import { loadRecipe } from "./load-recipe.ts";
 
 interface Recipe {
   readonly limiter: Limiter;
   checkTenant(tenant: string, cost?: number): Promise<Decision>;
 }
 
-const code = stripTypeScriptTypes(
-  codeBlocks("docs/recipes/fair-shares.md")[0]!.code.replace(/^import .*/, ""),
-);
-
-function loadRecipe(create: (options: LimiterOptions) => Limiter): Recipe {
-  const body = `${code}; return { limiter, checkTenant };`;
-  return new Function("createLimiter", "isCounted", "tokenBucket", body)(
-    create,
-    isCounted,
-    tokenBucket,
-  );
+function load(create: (options: LimiterOptions) => Limiter): Recipe {
+  return loadRecipe("fair-shares", { createLimiter: create });
 }
 
 /** Sends a hundred requests at once, and returns how many were allowed. */
@@ -41,7 +30,7 @@ async function flood({ checkTenant }: Recipe, tenant: string): Promise<number> {
 }
 
 inEveryWorld("tenants with a common pool", (world) => {
-  const open = () => loadRecipe(({ policies }) => world.open(policies));
+  const open = () => load(({ policies }) => world.open(policies));
 
   test("a flood empties the pool, and leaves another tenant its own limit", async () => {
     const recipe = open();
@@ -93,7 +82,7 @@ inEveryWorld("tenants with a common pool", (world) => {
 });
 
 test("in an outage, each of two nodes allows half of both limits", async (t) => {
-  const recipe = loadRecipe(({ policies }) =>
+  const recipe = load(({ policies }) =>
     createLimiter({
       policies,
       store: redisStore({ url: "redis://127.0.0.1:1" }),

@@ -5,7 +5,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout } from "node:timers/promises";
 import { Queue } from "bullmq";
-import { concurrency, tokenBucket } from "tidegate";
+import { calendarWindow, concurrency, tokenBucket } from "tidegate";
 
 const { connection, limiter, worker } = await import(`${process.cwd()}/worker.ts`);
 const [mail, reports] = ["mail", "reports"].map((name) => new Queue(name, { connection }));
@@ -39,6 +39,18 @@ for (const job of paused) await job.promote();
 await until(mail, paused.slice(0, 2), "completed");
 const [third] = await until(mail, paused.slice(2), "delayed");
 assert.deepEqual([third.attemptsStarted, third.attemptsMade], [2, 0]);
+
+// Under a used-up monthly quota, jobs return within a minute, and so find a top-up.
+const grace = { policy: "mail", key: "grace" };
+limiter.setPolicy("mail", { timeout: "1s", limits: [calendarWindow({ limit: 1, per: "month" })] });
+await limiter.check(grace);
+const unpaid = await until(mail, await addThree(mail, grace.key), "delayed");
+limiter.addGrant(grace, { id: "top-up", units: 3 });
+for (const job of unpaid) {
+  assert.ok(job.delay > 0 && job.delay <= 60_000, `delayed by ${job.delay} ms`);
+  await job.promote();
+}
+await until(mail, unpaid, "completed");
 
 // SIGTERM arrives while one job runs and two wait.
 limiter.setPolicy("reports", { timeout: "1s", limits: [concurrency({ limit: 1, ttl: "1m" })] });

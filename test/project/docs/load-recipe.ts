@@ -1,0 +1,19 @@
+// Runs the code of a recipe inside a test.
+
+import { stripTypeScriptTypes } from "node:module";
+import * as tidegate from "tidegate";
+import { codeBlocks } from "tidegate-test-support/code-blocks";
+
+/**
+ * Runs the first block of a recipe, and returns its constants and functions.
+ * @param replaced values for the names that the block imports, or declares in one line.
+ */
+export function loadRecipe<Recipe>(name: string, replaced: Record<string, unknown>): Recipe {
+  const code = stripTypeScriptTypes(codeBlocks(`docs/recipes/${name}.md`)[0]!.code)
+    .replace(/^import .*/gm, "")
+    .replace(/^const (\w+) .*/gm, (line, constant) => (constant in replaced ? "" : line));
+  const declared = code.match(/(?<=^(const|(async )?function) )\w+/gm);
+  const scope = { ...tidegate, ...replaced };
+  const run = new Function(...Object.keys(scope), `${code}; return { ${declared} };`);
+  return run(...Object.values(scope));
+}

@@ -1,0 +1,72 @@
+// The code of docs/recipes/rollover.md, under several calendars.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { calendarWindow, type Limiter, manualClock } from "tidegate";
+import { loadRecipe } from "./load-recipe.ts";
+
+interface Recipe {
+  readonly limiter: Limiter;
+  signUp(key: string): Promise<object>;
+  rollOver(account: object): Promise<void>;
+}
+
+const ada = { policy: "api", key: "ada" };
+/** Each calendar, with the starts of three periods in 2027, in UTC. */
+const CALENDARS = [
+  [{}, ["01-01T00", "02-01T00", "03-01T00"]],
+  [{ timeZone: "Europe/Berlin" }, ["01-31T23", "02-28T23", "03-31T22"]],
+  [{ timeZone: "America/Los_Angeles" }, ["02-01T08", "03-01T08", "04-01T07"]],
+  [{ startsOn: 31 }, ["01-31T00", "02-28T00", "03-31T00"]],
+  // In UTC, two of these periods start in March.
+  [
+    { startsOn: 30, startsAt: "20:00", timeZone: "America/New_York" },
+    ["01-31T01", "03-01T01", "03-31T00"],
+  ],
+] as const;
+
+for (const [calendar, starts] of CALENDARS)
+  describe(`rollover with the calendar ${JSON.stringify(calendar)}`, () => {
+    const startMs = (period: number) => Date.parse(`2027-${starts[period]}:00Z`);
+
+    async function signUpAda(t: TestContext) {
+      const clock = manualClock(startMs(0));
+      const { limiter, signUp, rollOver } = loadRecipe<Recipe>("rollover", {
+        clock,
+        calendarWindow: (options: Parameters<typeof calendarWindow>[0]) =>
+          calendarWindow({ ...options, ...calendar }),
+      });
+      t.after(() => limiter.close());
+      const account = await signUp(ada.key);
+      /** Runs the job some minutes after the start of a period, and returns the limit. */
+      async function runJob(period: number, minutes: number) {
+        clock.setUs(1_000 * (startMs(period) + 60_000 * minutes));
+        await rollOver(account);
+        return (await limiter.peek(ada)).limit;
+      }
+      return { limiter, runJob };
+    }
+
+    test("a new customer gets nothing extra, and each period carries over once", async (t) => {
+      const { runJob } = await signUpAda(t);
+      for (const [period, limit] of [100, 200, 300].entries())
+        for (const hours of [1, 2, 24, 27 * 24])
+          assert.equal(await runJob(period, 60 * hours), limit);
+    });
+
+    for (const [outcome, used, limit] of [
+      ["fails", 0, 200],
+      ["uses 30", 30, 170],
+      ["uses all", 80, 120],
+      ["expires", undefined, 120],
+    ] as const)
+      test(`a reservation of 80 is open at midnight, and ${outcome}`, async (t) => {
+        const { limiter, runJob } = await signUpAda(t);
+        await runJob(1, -1);
+        const reservation = await limiter.reserve({ ...ada, cost: 80 }, { ttl: "5m" });
+        await runJob(1, 0);
+        await runJob(1, 3);
+        if (used !== undefined) await limiter.settle(reservation, used);
+        assert.equal(await runJob(1, 60), limit);
+      });
+  });
