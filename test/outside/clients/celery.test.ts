@@ -52,7 +52,10 @@ test(
       t.after(() => redis.stop());
       terminal.ports[6379] = redis.port;
       await terminal.run(`python3 -m pip install --quiet --target packages ${PACKAGES}`);
-      await terminal.write("tidegate.yaml", block("policies:") + HOURLY);
+      await terminal.write(
+        "tidegate.yaml",
+        block("policies:").replace("block]", "block, reset]") + HOURLY,
+      );
       await terminal.write("crm.py", block("def call_crm").replace("min(seconds, 60)", SHORT_CAP));
       await terminal.write("tasks.py", `${block("Celery(")}@app.task${WAIT}`);
       await terminal.write(
