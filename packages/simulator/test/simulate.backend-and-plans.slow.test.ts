@@ -116,7 +116,7 @@ test("the bound counts permits while they are held", () => {
     }));
     const bound: Bound = {
       histories: [history],
-      excessOf: (limit, requests) => findExcess(limit, requests, { beyond: 0 }),
+      excessOf: findExcess,
       scope: "",
     };
     return judge({ startUs: 0 } as Subject, bound).held;

@@ -101,7 +101,7 @@ export class BoundCheck {
     }
     return judge(this.#subject, {
       histories: [this.allowed],
-      excessOf: (limit, requests) => findExcess(limit, requests, { beyond: 0 }),
+      excessOf: findExcess,
       scope: isAlone ? "on the single node, as in the ideal" : "on each node",
     });
   }
@@ -117,9 +117,7 @@ export class BoundCheck {
         const nodes = isShare ? countSharing(subject, node).min : 1;
         const limit = partOfLimit(limitInRegion(subject, whole, node), 1, nodes);
         const largest = requests.reduce((max, { cost }) => Math.max(max, cost), 0);
-        return findExcess(limit, requests, {
-          beyond: isShare && largest > limit.limit ? largest : 0,
-        });
+        return findExcess(limit, requests, isShare && largest > limit.limit ? largest : 0);
       },
       scope: `${isShare ? "in the share of" : "on"} a node without the store`,
     });
@@ -136,8 +134,7 @@ export class BoundCheck {
     const unitsOf = (history: readonly Allowed[]) => sum(history.map(({ cost }) => cost));
     return judge(this.#subject, {
       histories: [kept, ...earlier],
-      excessOf: (limit, requests) =>
-        findExcess(limit, requests, { beyond: roundedUp(this.#subject, limit) }),
+      excessOf: (limit, requests) => findExcess(limit, requests, roundedUp(this.#subject, limit)),
       scope: `on all nodes together${this.#describeExceptions(unitsOf(allowed) - unitsOf(kept))}`,
     });
   }
@@ -172,9 +169,7 @@ export class BoundCheck {
     const largest = new Map<CompiledLimit, number>();
     for (const requests of Map.groupBy(this.allowed, accountOf).values()) {
       for (const limit of requests[0]!.policy.limits) {
-        const { units } = findExcess(limit, requests, {
-          beyond: roundedUp(this.#subject, limit),
-        });
+        const { units } = findExcess(limit, requests, roundedUp(this.#subject, limit));
         largest.set(limit, Math.max(units, largest.get(limit) ?? 0));
       }
     }

@@ -43,15 +43,13 @@ export function findCreditExcess(
   { maxOvershoot, beyond }: { readonly maxOvershoot: number; readonly beyond: number },
 ): Excess {
   if (limit.algorithm === "token-bucket")
-    return findExcess({ ...limit, units: (1 + maxOvershoot) * limit.units }, requests, { beyond });
+    return findExcess({ ...limit, units: (1 + maxOvershoot) * limit.units }, requests, beyond);
   const perWindow = (1 + maxOvershoot) * limit.limit;
   // A sliding window rounds its count up.
-  const inOne = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests, {
-    beyond: 0,
-  });
+  const inOne = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests);
   if (inOne.units > 0) return inOne;
   // The bound of several windows is that of a bucket which is refilled at the start of each.
   const bucket = { algorithm: "token-bucket", limit: perWindow, units: perWindow, periodUs: 1 };
   const byWindow = requests.map((request) => ({ ...request, atUs: windowOf(limit, request.atUs) }));
-  return findExcess(bucket as CompiledLimit, byWindow, { beyond });
+  return findExcess(bucket as CompiledLimit, byWindow, beyond);
 }

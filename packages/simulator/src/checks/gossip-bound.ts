@@ -87,7 +87,7 @@ export class GossipBound {
       const excess =
         limit.algorithm === "token-bucket"
           ? findCreditExcess(limit, lagging, { maxOvershoot, beyond: credit })
-          : findExcess(limit, lagging, { beyond: Math.ceil(credit + maxOvershoot * limit.limit) });
+          : findExcess(limit, lagging, Math.ceil(credit + maxOvershoot * limit.limit));
       if (excess.units > worst.units) worst = excess;
     }
     return worst;

@@ -17,29 +17,23 @@ export interface AllowedRequest {
   readonly max?: number;
 }
 
-/** The units by which the allowed requests may exceed a limit. */
-export interface Allowance {
-  /** Extra units at any time. */
-  readonly beyond: number;
-}
-
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
 export interface Excess {
   readonly units: number;
   readonly trueUs: number;
 }
 
-/** Returns the largest excess over a limit and its allowance, or 0 units. Requests must be in order of time. */
+/** Returns the largest excess over a limit plus `allowance` units, or 0. Requests must be in order of time. */
 export function findExcess(
   limit: CompiledLimit,
   requests: readonly AllowedRequest[],
-  allowance: Allowance,
+  allowance = 0,
 ): Excess {
   let units = 0;
   let trueUs = 0;
   const used = createUsageCounter(limit, requests[0]?.atUs ?? 0);
   for (const request of requests) {
-    const beyond = used(request) - limit.limit - allowance.beyond - (request.beyond ?? 0);
+    const beyond = used(request) - limit.limit - allowance - (request.beyond ?? 0);
     // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
     if (beyond <= 1e-3 || beyond <= units) continue;
     if (units === 0) trueUs = request.trueUs;

@@ -22,7 +22,6 @@ import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 /** The beginning of a minute, and of a day. */
 const NOTHING = { units: 0, allowedUnits: 0, idealUnits: 0 };
 const START_US = 1_767_225_600_000_000;
-const NONE = { beyond: 0 };
 
 type Steps = readonly (readonly [atMs: number, cost: number])[];
 
@@ -151,11 +150,11 @@ for (const [name, limit, steps, expected] of cases) {
       const atUs = START_US + 1_000 * atMs;
       return { atUs, cost, trueUs: atUs };
     });
-    const { units, trueUs } = findExcess(numbersOf(limit), requests, NONE);
+    const { units, trueUs } = findExcess(numbersOf(limit), requests);
     assert.equal(Number(units.toFixed(3)), expected);
     assert.equal(trueUs, expected === 0 ? 0 : requests[1]!.trueUs);
     const beyond = Math.ceil(expected);
-    assert.equal(findExcess(numbersOf(limit), requests, { beyond }).units, 0);
+    assert.equal(findExcess(numbersOf(limit), requests, beyond).units, 0);
   });
 }
 
