@@ -57,7 +57,7 @@ export interface DataWatchOptions {
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;
   readonly prefix: string;
   readonly listeners: Pick<Listeners, "all">;
-  /** Runs in each inspection, because the settings of a server can change at any time. */
+  /** The store runs it at its start. Later inspections repeat it, because the settings of a server can change. */
   readonly inspectServer?: InspectServer;
 }
 
@@ -94,6 +94,7 @@ export class DataWatch {
   async inspect(now: number): Promise<void> {
     const { shards, prefix, listeners, inspectServer } = this.#options;
     if (!shards.isKnown) return;
+    const isFirst = this.#inspectedAt === Number.NEGATIVE_INFINITY;
     this.#inspectedAt = now;
     this.#waitUs = REPEAT_US;
     if (!listeners.all.some(({ onWarning }) => onWarning !== undefined)) return;
@@ -101,7 +102,7 @@ export class DataWatch {
       for (const telemetry of listeners.all) telemetry.onWarning?.(warning);
     };
     const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
-    for (const key of keys) void inspectServer?.(key);
+    if (!isFirst) for (const key of keys) void inspectServer?.(key);
     const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;
     const [isVolatile, ...losses] = await Promise.all([
       isAsked && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
