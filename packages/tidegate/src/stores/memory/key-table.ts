@@ -22,7 +22,7 @@ import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithm
 import { LargeMap } from "../../policy/large-map.ts";
 import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
-import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotNumbers } from "./slot-numbers.ts";
+import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
 
 /** Random slots compared for an eviction. The best of 16 is in the best 6 % on average. */
 const EVICTION_SAMPLES = 16;
@@ -61,9 +61,8 @@ export class KeyTable {
   /** By slot. Only this class changes it. */
   readonly keys: (CountName | undefined)[] = [undefined];
   readonly #chunks: Float64Array[] = [];
-  /** 1 if the key's last request was denied. */
-  readonly #denied = new SlotNumbers();
-  #deniedCount = 0;
+  /** Whether the key's last request was denied. */
+  #denied = new SlotFlags();
   readonly #free: number[] = [];
   #hand = 0;
 
@@ -201,7 +200,7 @@ export class KeyTable {
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
   markDenied(slot: number, denied: boolean): void {
     // Most of the time no key is denied, and an allowed request need not touch the slot's flag.
-    if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
+    if (denied || this.#denied.count > 0) this.#denied.set(slot, denied);
   }
 
   /** Adds a key with a copy of its state. The caller has made room, and passes a string of its own: see ownCopy(). */
@@ -275,14 +274,14 @@ export class KeyTable {
   #shrink(): void {
     const copies = [...this.#slots.entries()].map(([name, slot]) => {
       const { numbers, at, ...rest } = this.wholeOf(slot, 0);
-      const denied = this.#denied.get(slot) === 1;
+      const denied = this.#denied.has(slot);
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
       this.remove(slot);
       return { name, limits, state, denied };
     });
     for (const list of [this.keys, this.#chunks]) list.length = 1;
-    this.#denied.clear();
+    this.#denied = new SlotFlags();
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#metadata = undefined;
@@ -318,7 +317,7 @@ export class KeyTable {
 
   /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
   isLimited(slot: number, now: number): boolean {
-    if (this.#denied.get(slot) === 1) return true;
+    if (this.#denied.has(slot)) return true;
     const metadata = this.#metadata?.[slot];
     if (metadata !== undefined && isLimiting(metadata, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
@@ -343,12 +342,6 @@ export class KeyTable {
   #bytesOf(name: CountName): number {
     // A character takes 1 or 2 bytes.
     return KEY_BYTES + 8 * this.#stride + (typeof name === "string" ? 2 * name.length : 0);
-  }
-
-  #setDenied(slot: number, denied: 0 | 1): void {
-    if (this.#denied.get(slot) === denied) return;
-    this.#deniedCount += denied === 1 ? 1 : -1;
-    this.#denied.set(slot, denied);
   }
 
   #grow(): void {

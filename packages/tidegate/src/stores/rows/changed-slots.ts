@@ -2,7 +2,7 @@
 // names made a call over gRPC a fifth slower.
 
 import type { KeyTable } from "../memory/key-table.ts";
-import { CHUNK_SLOTS } from "../memory/slot-numbers.ts";
+import { CHUNK_SLOTS } from "../memory/slot-flags.ts";
 
 export class ChangedSlots {
   readonly policy: string;
