@@ -10,7 +10,7 @@
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
 import type { State } from "../state.ts";
-import type { BucketLimit } from "../token-bucket/arithmetic.ts";
+import { type BucketLimit, refillPart, refillUs } from "../token-bucket/arithmetic.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {
@@ -26,11 +26,9 @@ export function delayLeakyBucket(
   { numbers, at, now }: State,
   taken: number,
 ): number {
-  const product = taken * limit.partUs;
-  const part = product % limit.units;
-  const whole = taken * limit.wholeUs + (product - part) / limit.units;
+  const part = refillPart(limit, taken);
   const rest = numbers[at + 1]! % limit.units;
-  const delay = numbers[at]! - whole - now + (rest > part ? 1 : 0);
+  const delay = numbers[at]! - refillUs(limit, taken) - now + (rest > part ? 1 : 0);
   return Math.max(delay, 0);
 }
 

@@ -61,7 +61,7 @@ function findDoubt(
 /** Returns the new total. */
 function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number): number {
   const { name, windowUs, floor, amount } = step;
-  const ledger = keys.openLedger(part, now);
+  const ledger = keys.ledgers.open(part, now);
   const at = now - (now % windowUs);
   const until = at + windowUs;
   const earlier = ledger.tallies.find(

@@ -4,6 +4,7 @@
 import type { KeyHold } from "../../algorithms/holds.ts";
 import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
+import type { Part } from "../../ports/store.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
 export interface KeyLedger extends Remembered<KeyLedger> {
@@ -47,8 +48,10 @@ export class KeyLedgers {
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
   }
 
-  /** Returns an empty ledger, which is not stored yet. */
-  create(policy: Policy, key: string): KeyLedger {
+  /** Finds a key's ledger, or creates one. Remember it afterwards. */
+  open({ policy, key }: Part, now: number): KeyLedger {
+    const known = this.find(policy, key, now);
+    if (known !== undefined) return known;
     const name = recordName(policy.name, key, "");
     return {
       ...NONE,

@@ -29,7 +29,7 @@ import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { type KeyLedger, KeyLedgers } from "./key-ledgers.ts";
+import { KeyLedgers } from "./key-ledgers.ts";
 import { isShared, type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
 
@@ -70,14 +70,9 @@ export class MemoryKeys {
   /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */
   keepRefunds(part: Part, us: number, now: number): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
-    const ledger = this.openLedger(part, now);
+    const ledger = this.ledgers.open(part, now);
     this.ledgers.remember(ledger, us, now);
     return ledger.refunds;
-  }
-
-  /** Finds a key's ledger, or creates one. Remember it afterwards. */
-  openLedger({ policy, key }: Part, now: number): KeyLedger {
-    return this.ledgers.find(policy, key, now) ?? this.ledgers.create(policy, key);
   }
 
   holdsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyHold[] {
@@ -91,7 +86,7 @@ export class MemoryKeys {
 
   /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
   changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
-    const ledger = this.openLedger(part, now);
+    const ledger = this.ledgers.open(part, now);
     const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
     this.ledgers.remember({ ...ledger, holds }, change.held > 0 ? change.ends - now : 0, now);
   }

@@ -31,7 +31,7 @@ export function resetKey(
   const kept = location && !previous && keepPrevious(limits, keys.space.read(policy, key, now));
   keys.space.remove(policy, key);
   if (kept) keys.space.insert(policy, key, kept);
-  const ledger = keys.openLedger(part, now);
+  const ledger = keys.ledgers.open(part, now);
   keys.ledgers.remember(
     { ...ledger, resetAt: now, holds: [], tallies: [] },
     1_000 * MAX_RECORD_MS,

@@ -51,31 +51,23 @@ export class ScriptCalls {
   isFailing = false;
   /** Redis' clock minus this node's clock, as of the last reply. */
   #aheadUs = 0;
-  readonly #commands: RedisCommands;
-  readonly #script: Script;
-  readonly #clock: Clock;
-  readonly #listeners: Listeners;
-  readonly #data: DataWatch | undefined;
+  readonly #options: ScriptCallsOptions;
   /** Number of calls that have carried the script's text, and by server the number of the last one. */
   #loads = 0;
   readonly #lastLoads = new Map<string, number>();
   #afterFirst: ScriptCallsOptions["afterFirst"] | undefined;
   #hasSkipped = false;
 
-  constructor({ commands, script, clock, listeners, data, afterFirst }: ScriptCallsOptions) {
-    this.#commands = commands;
-    this.#script = script;
-    this.#clock = clock;
-    this.#listeners = listeners;
-    this.#data = data;
-    this.#afterFirst = afterFirst;
+  constructor(options: ScriptCallsOptions) {
+    this.#options = options;
+    this.#afterFirst = options.afterFirst;
   }
 
   /** Sends a batch, with the calendar windows around Redis' time. Returns the numbers of the reply. */
   async sendBatch(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
-    const mayPack = this.#commands.sendForBytes !== undefined;
+    const mayPack = this.#options.commands.sendForBytes !== undefined;
     for (let tries = 1; ; tries += 1) {
-      call.args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs, mayPack);
+      call.args = batch.write(this.#options.script.sha, call.askedAt + this.#aheadUs, mayPack);
       const reply = this.#read(call, await this.#send(call));
       // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
       if (reply.length > 1 || tries === CALENDAR_TRIES) return reply;
@@ -96,20 +88,21 @@ export class ScriptCalls {
     if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
     this.#aheadUs = reply[0]! - call.askedAt;
     if (reply[reply.length - 1] !== "!?") return reply;
-    if (!this.#hasSkipped) this.#listeners.warn(SKIPPED);
+    if (!this.#hasSkipped) this.#options.listeners.warn(SKIPPED);
     this.#hasSkipped = true;
     return reply.slice(0, -1);
   }
 
   async #send(call: ScriptCall): Promise<unknown> {
     const { operation, args, timeoutMs, askedAt } = call;
+    const { commands, data } = this.#options;
     // Before the call, so that its answer is the last one: the process may be frozen right after it.
-    if (!this.isFailing) this.#data?.inspectIfDue(askedAt);
+    if (!this.isFailing) data?.inspectIfDue(askedAt);
     call.loads = this.#loads;
     try {
-      return await (operation === "evalsha" && this.#commands.sendForBytes !== undefined
-        ? this.#commands.sendForBytes(args[3]!, args, timeoutMs)
-        : this.#commands.send(args[3]!, args, timeoutMs));
+      return await (operation === "evalsha" && commands.sendForBytes !== undefined
+        ? commands.sendForBytes(args[3]!, args, timeoutMs)
+        : commands.send(args[3]!, args, timeoutMs));
     } catch (error) {
       return this.#recover(call, error);
     }
@@ -123,9 +116,9 @@ export class ScriptCalls {
    */
   async #recover(call: ScriptCall, error: unknown): Promise<unknown> {
     this.#report(call, "error");
-    this.#data?.failed();
+    this.#options.data?.failed();
     if (call.args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT"))
-      throw storeUnavailable(error, this.#commands.cluster);
+      throw storeUnavailable(error, this.#options.commands.cluster);
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.requireTime(call);
     const server = this.serverOf(call.args[3]!);
@@ -133,14 +126,14 @@ export class ScriptCalls {
       if (this.#lastLoads.size >= MAX_SERVERS) this.#lastLoads.clear();
       this.#loads += 1;
       this.#lastLoads.set(server, this.#loads);
-      call.args = call.args.toSpliced(0, 2, "EVAL", this.#script.text);
+      call.args = call.args.toSpliced(0, 2, "EVAL", this.#options.script.text);
     }
     return this.#send(call);
   }
 
   #report({ operation, args }: ScriptCall, result: "ok" | "error"): void {
     const name = operation === "evalsha" && args[0] === "EVAL" ? "eval" : operation;
-    for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(name, result);
+    for (const telemetry of this.#options.listeners.all) telemetry.storeCalled?.(name, result);
     this.isFailing = result === "error";
     if (this.isFailing) return;
     this.#afterFirst?.(args[3]!);
@@ -149,19 +142,19 @@ export class ScriptCalls {
 
   /** Returns the name of the server that has a Redis key; "" without a Cluster. */
   serverOf(name: string): string {
-    return (this.#commands.cluster && this.#commands.nodeOf?.(slotOf(name))) || "";
+    return (this.#options.commands.cluster && this.#options.commands.nodeOf?.(slotOf(name))) || "";
   }
 
   /** Throws if the timeout has passed: the caller has given up, so the call must not run now. */
   requireTime({ askedAt, timeoutMs, tick }: ScriptCall): void {
-    const takenUs = this.#clock.now() - Math.max(askedAt, tick?.endedAt ?? 0);
+    const takenUs = this.#options.clock.now() - Math.max(askedAt, tick?.endedAt ?? 0);
     if (takenUs >= 0 && takenUs < timeoutMs * 1_000) return;
     throw new Error(`the timeout of ${timeoutMs} ms passed before the call could be sent again`);
   }
 
   /** Sends a call that belongs to no batch. */
   async sendAlone(operation: string, args: string[]): Promise<unknown> {
-    const askedAt = this.#clock.now();
+    const askedAt = this.#options.clock.now();
     const call = { operation, askedAt, timeoutMs: CALL_TIMEOUT_MS, args, loads: 0 };
     try {
       const reply = await this.#send(call);
@@ -170,7 +163,7 @@ export class ScriptCalls {
       if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
       return reply;
     } catch (error) {
-      throw isBug(error) ? error : storeUnavailable(error, this.#commands.cluster);
+      throw isBug(error) ? error : storeUnavailable(error, this.#options.commands.cluster);
     }
   }
 }
