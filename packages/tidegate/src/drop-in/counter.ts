@@ -10,6 +10,7 @@ import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
 import { MAX_DURATION_MS } from "../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
+import { getOrCreate } from "../policy/memoize.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { SHORT_QUEUE } from "../policy/request.ts";
 import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
@@ -189,13 +190,13 @@ export class Counter {
       this.#limits.clear();
     }
     const numbers = `${limit}/${windowMs}/${slides}`;
-    if (!this.#limits.has(numbers)) this.#limits.set(numbers, [buildLimit(rule)]);
+    const limits = getOrCreate(this.#limits, numbers, () => [buildLimit(rule)]);
     const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
     if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
       this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: `${durationOf(blockMs)}ms` });
       this.#blockingPolicies.add(policy);
     }
-    return { policy, key: this.#buildKey(key), cost, limits: this.#limits.get(numbers)! };
+    return { policy, key: this.#buildKey(key), cost, limits };
   }
 }
 
@@ -211,8 +212,7 @@ export function hostNumber(field: string, value: unknown, remedy?: string): numb
 
 function claimsOf(store: Store): Claims {
   if (unwrapStore(store).isShared) return sharedClaims;
-  if (!memoryClaims.has(store)) memoryClaims.set(store, new Map());
-  return memoryClaims.get(store)!;
+  return getOrCreate(memoryClaims, store, () => new Map());
 }
 
 function buildLimit({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {

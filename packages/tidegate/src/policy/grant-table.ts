@@ -6,7 +6,7 @@ import { countedKey } from "./counted-key.ts";
 import { findRaised, type Grant, type GrantEntry, toUs } from "./granted-window.ts";
 import { LargeMap } from "./large-map.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
-import { memoize } from "./memoize.ts";
+import { getOrCreate, memoize } from "./memoize.ts";
 
 /** Extra units for one key, on top of a calendar window. */
 export interface GrantOptions {
@@ -38,7 +38,6 @@ export class GrantTable {
   readonly policies = new Set<string>();
   /** Equal grants share one result, because cached denials compare limits by reference. */
   readonly #raisedSets = memoize((_base: LimitSet) => new Map<string, LimitSet>());
-  #sweep = this.#keys.entries();
 
   /** Returns the grants of a key by their ids, including those that have ended lately. */
   of(policy: string, key: string): ReadonlyMap<string, GrantEntry> {
@@ -47,10 +46,9 @@ export class GrantTable {
 
   /** Replaces a grant; undefined deletes it. */
   set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
-    const grants = this.#keys.get(nameOf(policy, key)) ?? new Map<string, GrantEntry>();
+    const grants = getOrCreate(this.#keys, nameOf(policy, key), () => new Map());
     if (grant === undefined) grants.delete(id);
     else grants.set(id, { ...grant, atUs: toUs(grant.at), untilUs: toUs(grant.until) });
-    this.#keys.set(nameOf(policy, key), grants);
     this.policies.add(policy);
     this.#dropSomeEnded(nowUs);
   }
@@ -67,20 +65,15 @@ export class GrantTable {
     if (extras === undefined) return set;
     const known = this.#raisedSets(set);
     if (known.size > this.#keys.size + SPARE_RAISED_SETS) known.clear();
-    const text = extras.join();
-    if (!known.has(text)) known.set(text, addUnits(set, extras));
-    return known.get(text)!;
+    return getOrCreate(known, extras.join(), () => addUnits(set, extras));
   }
 
   /** Visits two keys for each one that is set, so ended grants cannot pile up. */
   #dropSomeEnded(nowUs: number): void {
     for (let count = 0; count < 2; count += 1) {
-      const next = this.#sweep.next();
-      if (next.done) {
-        this.#sweep = this.#keys.entries();
-        continue;
-      }
-      const [name, grants] = next.value;
+      const next = this.#keys.nextInTurn();
+      if (next === undefined) continue;
+      const [name, grants] = next;
       for (const [id, { untilUs }] of grants)
         if (untilUs + KEEP_ENDED_US < nowUs) grants.delete(id);
       if (grants.size === 0) this.#keys.delete(name);

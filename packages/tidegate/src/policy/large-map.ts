@@ -1,16 +1,18 @@
 // A map that grows without a long pause. V8 copies a whole Map in one step when it is full, or when enough of its keys
 // were deleted: 160 ms for a million. So only the first keys go into one Map, and the others into many, by a hash.
 
+import { fnv1a } from "../platform/fnv1a.ts";
+
 /** Up to here, a lookup needs no hash of ours, and a copy takes at most an eighth of that time. */
 const FIRST_KEYS = 131_072;
 const SHARDS = 256;
-const FNV_PRIME = 16_777_619;
 
 /** It keeps the order of insertion only while it is small. No value may be undefined. */
 export class LargeMap<Value, Key extends string | number = string> {
   readonly #first = new Map<Key, Value>();
   readonly #shards: Map<Key, Value>[] = [];
   #inShards = 0;
+  #round = this.entries();
 
   get size(): number {
     return this.#first.size + this.#inShards;
@@ -44,6 +46,13 @@ export class LargeMap<Value, Key extends string | number = string> {
     for (const shard of this.#shards) yield* shard;
   }
 
+  /** For a sweep: returns one entry after the other, and undefined between two rounds. */
+  nextInTurn(): [Key, Value] | undefined {
+    const { done, value } = this.#round.next();
+    if (done) this.#round = this.entries();
+    return value;
+  }
+
   *values(): Generator<Value> {
     yield* this.#first.values();
     for (const shard of this.#shards) yield* shard.values();
@@ -51,11 +60,7 @@ export class LargeMap<Value, Key extends string | number = string> {
 
   #shardOf(key: Key): Map<Key, Value> {
     while (this.#shards.length < SHARDS) this.#shards.push(new Map());
-    const text = String(key);
-    let hash = 0;
-    for (let at = 0; at < text.length; at += 1)
-      hash = Math.imul(hash ^ text.charCodeAt(at), FNV_PRIME);
-    const place = (hash >>> 0) / 2 ** 32;
+    const place = (fnv1a(String(key), 0) >>> 0) / 2 ** 32;
     // The first shard gets three times as many keys as the last, so that they do not all grow at the same moment.
     return this.#shards[Math.floor((SHARDS * place * (1 + place)) / 2)]!;
   }

@@ -55,8 +55,6 @@ export class OverrideTable {
   readonly #recent = new Map<string, SharedEffect>();
   readonly #path: FieldName;
   readonly #compile: Compile;
-  /** The position of dropSomeEnded(). */
-  #sweep: Iterator<TableEntry, undefined> | undefined;
 
   constructor(policy: string, ids: PolicyIds, compile: Compile) {
     this.ids = ids;
@@ -130,10 +128,9 @@ export class OverrideTable {
   /** Visits the next two keys, and removes ended overrides. Call it with each set(), so that these cannot pile up. */
   dropSomeEnded(nowUs: number): void {
     for (let count = 0; count < 2; count += 1) {
-      this.#sweep ??= this.entries();
-      const entry = this.#sweep.next().value;
-      if (entry === undefined) this.#sweep = undefined;
-      else if (currentOf(entry, nowUs) === undefined) this.#replace(entry.options.key, undefined);
+      const entry = this.#entries.nextInTurn()?.[1];
+      if (entry && currentOf(entry, nowUs) === undefined)
+        this.#replace(entry.options.key, undefined);
     }
   }
 

@@ -4,6 +4,8 @@
 import type { Decision } from "../../decisions/decision.ts";
 import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
 import { groupBy } from "../../platform/es2024.ts";
+import { fnv1a } from "../../platform/fnv1a.ts";
+import { getOrCreate } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
@@ -70,21 +72,17 @@ export class InObjects implements RemoteStore {
 
   detach(): void {}
 
-  /** A key has one object under all policies. The hash is FNV-1a. */
+  /** A key has one object under all policies. */
   nodeOf(_policy: Policy, key: string): string {
-    let hash = 0x811c9dc5;
-    for (let index = 0; index < key.length; index += 1)
-      hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
+    const hash = fnv1a(key, 0x811c9dc5);
     return OBJECT_PREFIX + (((hash ^ (hash >>> 16)) >>> 0) % this.#objects);
   }
 
   async #add<Value>(object: string, call: RowCall): Promise<Value> {
-    let batch = this.#batches.get(object);
-    if (batch === undefined) {
+    const batch = getOrCreate(this.#batches, object, () => {
       const calls: RowCall[] = [];
-      batch = { calls, results: this.#sendSoon(object, calls) };
-      this.#batches.set(object, batch);
-    }
+      return { calls, results: this.#sendSoon(object, calls) };
+    });
     const index = batch.calls.push(call) - 1;
     const result = (await batch.results)[index]!;
     if ("error" in result) throw result.error;

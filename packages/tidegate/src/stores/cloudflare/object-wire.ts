@@ -3,6 +3,7 @@
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
+import { getOrCreate } from "../../policy/memoize.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 
@@ -84,6 +85,5 @@ export function readWire(text: string): unknown {
 
 function calendarOf(text: string): unknown {
   if (calendars.size >= MAX_CALENDARS) calendars.clear();
-  if (!calendars.has(text)) calendars.set(text, Reflect.get(readLimits(text)[0]!, "calendar"));
-  return calendars.get(text);
+  return getOrCreate(calendars, text, () => Reflect.get(readLimits(text)[0]!, "calendar"));
 }

@@ -5,6 +5,7 @@ import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
 import type { ClockStep } from "../../algorithms/dispatch.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
+import { fnv1a } from "../../platform/fnv1a.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
@@ -272,14 +273,10 @@ export class KeySpace {
     return this.hashStart !== undefined && !!this.findAnywhere(policy, this.sharedName(key));
   }
 
-  /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
+  /** Chooses one of the shared counts by a hash of the key. */
   sharedName(key: string): number {
     this.hashStart ??= Math.floor(this.#random.next() * 2 ** 32);
-    let hash = this.hashStart;
-    for (let index = 0; index < key.length; index += 1) {
-      hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
-    }
-    return (hash >>> 8) % SHARED_COUNTS;
+    return (fnv1a(key, this.hashStart) >>> 8) % SHARED_COUNTS;
   }
 
   /** Removes a key, with its metadata. */

@@ -67,6 +67,12 @@ export class Records<Value extends Remembered<Value>> {
     this.#bytes += bytes;
   }
 
+  delete(name: string): void {
+    const value = this.#values.get(name);
+    if (value !== undefined) this.#unlink(value);
+    this.#values.delete(name);
+  }
+
   /** Drops the oldest records while there is no room for `bytes` more, and a few that have expired. */
   #sweep(bytes: number, now: number): void {
     for (let visited = 0; this.#list.first !== undefined; visited += 1) {

@@ -6,11 +6,11 @@ import { EntryLog } from "../../algorithms/entry-log.ts";
 import type { KeyMetadata } from "../../algorithms/metadata.ts";
 import { briefState, type State } from "../../algorithms/state.ts";
 import { encodeRules } from "../../algorithms/stored-rules.ts";
+import { getOrCreate } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { Recorded } from "../memory/recorded-answers.ts";
-import type { Records, Remembered } from "../memory/records.ts";
 import { readPart } from "../part-answer.ts";
 import { readLimits, storedPolicy } from "./limit-format.ts";
 import {
@@ -63,7 +63,7 @@ export class RowReader {
     if (piecesBefore === 0) this.#pieces = [];
     // A piece was damaged, so this page is incomplete.
     if (piecesBefore !== this.#pieces.length) return;
-    this.#limits = limits.map((limit) => cached(this.#limitsByText, limit, readLimits));
+    this.#limits = limits.map((limit) => getOrCreate(this.#limitsByText, limit, readLimits));
     const now = this.#memory.now();
     const { ledgers } = this.#memory.commands.keys;
     for (const row of rows) {
@@ -198,7 +198,7 @@ export class RowReader {
 
   #ledger([, name, saved]: LedgerRow): void {
     const { ledgers } = this.#memory.commands.keys;
-    remove(ledgers.records, name);
+    ledgers.records.delete(name);
     if (saved === undefined) return;
     const [expiresAt, resetAt, rules, refunds, packed] = saved;
     const { holds, tallies } = unpackLedgerEntries(packed);
@@ -215,7 +215,7 @@ export class RowReader {
 
   #record([, name, saved]: RecordRow): void {
     const { records } = this.#memory.commands;
-    remove(records, name);
+    records.delete(name);
     if (saved === undefined) return;
     const [status, [at, ttlUs, expiresAt], asked, savedParts] = saved;
     const parts = savedParts.map(([[policyName, index, identity, choice], key, cost, answer]) => {
@@ -226,7 +226,7 @@ export class RowReader {
         identity,
         choice,
       });
-      const policy = cached(this.#byIdentity, identity, create);
+      const policy = getOrCreate(this.#byIdentity, identity, create);
       const numbers = answer.map((number) => number ?? Number.POSITIVE_INFINITY);
       return { policy, key, cost, answer: readPart({ numbers, position: 0 }, policy, cost, at) };
     });
@@ -234,13 +234,4 @@ export class RowReader {
     const record = new Recorded(splitRecordName(name)[1], { asked, parts, ttlUs }, answers, at);
     records.set(Object.assign(record, { status, expiresAt }), 0);
   }
-}
-
-function remove<Value extends Remembered<Value>>(records: Records<Value>, name: string): void {
-  const record = records.find(name, 0);
-  if (record !== undefined) records.set(Object.assign(record, { expiresAt: 0 }), 0);
-}
-
-function cached<Name, Value>(values: Map<Name, Value>, name: Name, create: (name: Name) => Value) {
-  return values.get(name) ?? values.set(name, create(name)).get(name)!;
 }

@@ -7,6 +7,7 @@
 // Source: the local thresholds of R. Keralapura et al., "Communication-Efficient Distributed Monitoring of Thresholded
 // Counts" (SIGMOD 2006).
 
+import { fnv1a } from "../../../platform/fnv1a.ts";
 import { computeCreditRate, computeMaxCredit } from "../../../policy/credit-share.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { groupOf, type NodeContext } from "./node-context.ts";
@@ -14,7 +15,6 @@ import { groupOf, type NodeContext } from "./node-context.ts";
 /** The table takes 4 MiB, but at most this part of the store's memory. */
 const MAX_FILL = 1 / 16;
 const MAX_SLOTS = 2 ** 19;
-const FNV_PRIME = 16_777_619;
 
 /** Returns the credit of an unused key on this node. Before a node has joined, it may not have counted its peers. */
 export function maxCreditOf({ cluster }: NodeContext, policy: Policy): number {
@@ -61,8 +61,6 @@ export class Credit {
 
 /** FNV-1a. Its low bits are weak, so the high ones are folded into them. */
 function hash(string: string, seed: number): number {
-  let value = seed;
-  for (let index = 0; index < string.length; index += 1)
-    value = Math.imul(value ^ string.charCodeAt(index), FNV_PRIME);
+  const value = fnv1a(string, seed);
   return (value ^ (value >>> 15)) >>> 0;
 }
