@@ -52,15 +52,11 @@ const workBySocket = new WeakMap<Socket, Set<() => void>>();
  */
 function onSocketClose(socket: Socket | undefined, work: () => void): () => void {
   if (socket === undefined) return () => {};
-  let works = workBySocket.get(socket);
-  if (works === undefined) {
-    const all = new Set<() => void>();
+  const works = workBySocket.get(socket) ?? new Set();
+  if (!workBySocket.has(socket))
     socket.once("close", () => {
-      for (const callback of [...all]) callback();
+      for (const callback of [...works]) callback();
     });
-    workBySocket.set(socket, all);
-    works = all;
-  }
-  const all = works.add(work);
-  return () => all.delete(work);
+  workBySocket.set(socket, works.add(work));
+  return () => works.delete(work);
 }
