@@ -16,7 +16,7 @@ import {
   type InternalTelemetry,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey, hasFallback, messageOf } from "tidegate/internal/options";
+import { countedKey, hasFallback, messageOf, setNewest } from "tidegate/internal/options";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
 import { createCounting, type LocalCall, type Offline, Uncounted } from "./offline.ts";
@@ -147,9 +147,8 @@ export class Mirror {
     for (const [index, request] of requests.entries()) {
       const name = nameOf(request);
       const own = overrides?.[index];
-      known.delete(name);
-      if (own) known.set(name, own);
-      if (known.size > MAX_OVERRIDES) known.delete(known.keys().next().value!);
+      if (own) setNewest(known, name, own, MAX_OVERRIDES);
+      else known.delete(name);
     }
   }
 

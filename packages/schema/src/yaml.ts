@@ -11,7 +11,7 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from "js-yaml";
-import { describeProblem, redactText } from "tidegate/internal/options";
+import { countUpTo, describeProblem, redactText } from "tidegate/internal/options";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
 import { Unquoted } from "./values.ts";
@@ -276,13 +276,7 @@ export class YamlFile {
 
   #positionAt(offset: number): Position {
     this.#lineStarts ??= [0, ...Array.from(this.#text.matchAll(/\n/g), ({ index }) => index + 1)];
-    let line = 1;
-    let max = this.#lineStarts.length;
-    while (line < max) {
-      const middle = (line + max) >> 1;
-      if (this.#lineStarts[middle]! <= offset) line = middle + 1;
-      else max = middle;
-    }
+    const line = countUpTo(this.#lineStarts, Math.max(offset, 0));
     return { file: this.#name, line, column: offset - this.#lineStarts[line - 1]! + 1 };
   }
 

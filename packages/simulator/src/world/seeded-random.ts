@@ -1,6 +1,7 @@
 // Random numbers from a seed. Each purpose has its own stream, so that more draws for one do not change another.
 
 import type { Random } from "tidegate/internal";
+import { countUpTo } from "tidegate/internal/options";
 
 /** Creates one stream of a seed. */
 export function createSeededRandom(seed: number, stream = 0): Random {
@@ -39,15 +40,5 @@ export function createWeighted(weights: readonly number[], random: Random): () =
     sum += weight;
     return sum;
   });
-  return () => {
-    const at = random.next() * sum;
-    let low = 0;
-    let high = sums.length - 1;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (sums[middle]! <= at) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  };
+  return () => countUpTo(sums, random.next() * sum);
 }

@@ -1,5 +1,7 @@
 // Sums for the report and its checks.
 
+import { countUpTo } from "tidegate/internal/options";
+
 export function sum(numbers: Iterable<number>): number {
   let total = 0;
   for (const number of numbers) total += number;
@@ -11,7 +13,7 @@ export function addTo<Key>(sums: Map<Key, number>, key: Key, amount: number): vo
   sums.set(key, (sums.get(key) ?? 0) + amount);
 }
 
-/** Sums of units that are added in order of time. */
+/** Sums of units that are added in order of time, at whole microseconds. */
 export class RunningTotal {
   readonly #timesUs: number[] = [];
   readonly #totals = [0];
@@ -27,13 +29,7 @@ export class RunningTotal {
   }
 
   since(fromUs: number): number {
-    let low = 0;
-    let high = this.#timesUs.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#timesUs[middle]! < fromUs) low = middle + 1;
-      else high = middle;
-    }
-    return this.#totals.at(-1)! - this.#totals[low]!;
+    const earlier = countUpTo(this.#timesUs, Math.ceil(fromUs) - 1);
+    return this.#totals.at(-1)! - this.#totals[earlier]!;
   }
 }

@@ -67,6 +67,7 @@ export {
   type TrustedProxies,
   validateProxyRange,
 } from "../options/trusted-proxies.ts";
+export { countUpTo, setNewest } from "../platform/collections.ts";
 export { groupBy } from "../platform/es2024.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
 export { countedKey, ownCopy } from "../policy/counted-key.ts";

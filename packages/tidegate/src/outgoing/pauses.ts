@@ -7,6 +7,7 @@ import { reportError } from "../middleware/core/call-guard.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";
 import { validateDuration } from "../options/duration.ts";
 import { optionError } from "../options/options.ts";
+import { setNewest } from "../platform/collections.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import { systemTimer } from "../runtime/system.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
@@ -81,7 +82,8 @@ export class Pauses {
   }
 
   begin(key: KeyRequest): SentCall {
-    const traffic = touch(this.#traffic, nameOf(key), Traffic, MAX_KEYS);
+    const traffic = this.#traffic.get(nameOf(key)) ?? new Traffic();
+    setNewest(this.#traffic, nameOf(key), traffic, MAX_KEYS);
     const { unanswered, refills } = traffic;
     const sentAt = nowMs();
     const denials = sentAt < traffic.denialsExpireAt ? traffic.denials : 0;
@@ -98,8 +100,11 @@ export class Pauses {
         );
         if (response.status < 400) traffic.servedAt = Math.max(traffic.servedAt, sentAt);
         traffic.denials = isDenied ? denials + 1 : 0;
-        for (const quota of isDenied ? [] : current)
-          if (quota.id) touch(refills, quota.id, Refill, MAX_QUOTAS).record(quota, sentAt, nowMs());
+        for (const quota of isDenied ? [] : current.filter(({ id }) => id)) {
+          const refill = refills.get(quota.id) ?? new Refill();
+          setNewest(refills, quota.id, refill, MAX_QUOTAS);
+          refill.record(quota, sentAt, nowMs());
+        }
         const untilRoom = async () => {
           const inFlight = await this.#countInFlight(key, current, unanswered.size, sentAt);
           const waits = current.map((quota) => {
@@ -222,20 +227,6 @@ export class Pauses {
   }
 
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
-}
-
-/** Returns the entry for a name, which may be new. Beyond `max` entries, the least recently used one is dropped. */
-function touch<Name, Entry>(
-  map: Map<Name, Entry>,
-  name: Name,
-  Kind: new () => Entry,
-  max: number,
-): Entry {
-  const entry = map.get(name) ?? new Kind();
-  map.delete(name);
-  map.set(name, entry);
-  if (map.size > max) map.delete(map.keys().next().value!);
-  return entry;
 }
 
 const nameOf = ({ policy = "", key }: KeyRequest): string => `${policy}:${key}`;

@@ -1,6 +1,7 @@
 // Detects middlewares that are set up wrongly but seem to work. Each mistake is reported once, with its remedy. Nothing
 // here changes a decision or stops a request.
 
+import { setNewest } from "../../platform/collections.ts";
 import { guardOnWarning } from "../../runtime/hooks.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 
@@ -79,9 +80,7 @@ export function watchCreation<Request extends object>(
     if (creatingRequests.has(request)) return;
     creatingRequests.add(request);
     const count = (creations.get(fingerprint) ?? 0) + 1;
-    creations.delete(fingerprint);
-    creations.set(fingerprint, count);
-    if (creations.size > FINGERPRINTS_KEPT) creations.delete(creations.keys().next().value!);
+    setNewest(creations, fingerprint, count, FINGERPRINTS_KEPT);
     if (count === IDENTICAL_REQUESTS) reportOnce(warn, "TIDEGATE_CREATED_PER_REQUEST", PER_REQUEST);
   };
 }

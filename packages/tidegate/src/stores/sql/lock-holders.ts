@@ -2,6 +2,7 @@
 // longer than TRANSACTION_MS. A transaction that stays open is an outage for the keys that it holds.
 
 import { KeyUnavailableError } from "../../errors.ts";
+import { setNewest } from "../../platform/collections.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
 
 /** More than a database has sessions. */
@@ -19,10 +20,7 @@ export class LockHolders {
     const errors = new Map<string, Error>();
     for (const [row, id] of holders) {
       const since = this.#firstSeen.get(id) ?? to;
-      this.#firstSeen.delete(id);
-      this.#firstSeen.set(id, since);
-      if (this.#firstSeen.size > MAX_HOLDERS)
-        this.#firstSeen.delete(this.#firstSeen.keys().next().value!);
+      setNewest(this.#firstSeen, id, since, MAX_HOLDERS);
       if (from - since < 1_000 * TRANSACTION_MS) continue;
       const remedy = "find it by backend_xid in pg_stat_activity, and end it";
       const message = `transaction ${id} keeps the row of a key locked; ${remedy}`;

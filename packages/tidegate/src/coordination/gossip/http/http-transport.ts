@@ -14,6 +14,7 @@ import {
   parsePeerAddress,
 } from "../../../options/peer-address.ts";
 import type { FieldName } from "../../../options/problem.ts";
+import { setNewest } from "../../../platform/collections.ts";
 import { type Timer, waitAtMost } from "../../../ports/timer.ts";
 import type { Transport } from "../../../ports/transport.ts";
 import { createSystemId, systemTimer } from "../../../runtime/system.ts";
@@ -298,10 +299,7 @@ class PeerLinks {
       const { timer, telemetry } = this.#options;
       link = new PeerLink({ post, timer, lost: (reason) => telemetry?.lost?.(reason, address) });
     }
-    this.#links.delete(address);
-    this.#links.set(address, link);
-    const [oldest] = this.#links.keys();
-    if (this.#links.size > MAX_LINKS) this.#links.delete(oldest!);
+    setNewest(this.#links, address, link, MAX_LINKS);
     return link;
   }
 }

@@ -1,0 +1,17 @@
+/** Returns how many numbers of an ascending list are at most `max`. That is also the index of the first larger one. */
+export function countUpTo(sorted: readonly number[], max: number): number {
+  let low = 0;
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! <= max) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Sets an entry as the newest of a map. Beyond `max` entries, the oldest one is dropped. */
+export function setNewest<K, V>(map: Map<K, V>, key: K, value: V, max: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > max) map.delete(map.keys().next().value!);
+}
