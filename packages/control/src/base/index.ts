@@ -8,7 +8,6 @@ export { createQueue } from "./queue.ts";
 export { drawBytes } from "./random.ts";
 export {
   backgroundTimers,
-  calculateInSlices,
   createPause,
   createSlicer,
   inSlices,

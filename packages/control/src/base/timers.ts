@@ -115,17 +115,6 @@ export function atOnce<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** Like inSlices(), for a calculation that yields its result so far. */
-export async function calculateInSlices<T>(
-  steps: Iterable<T>,
-  timers: TickTimers,
-): Promise<T | undefined> {
-  const pauseIfDue = createSlicer(timers);
-  let last: T | undefined;
-  for (last of steps) await pauseIfDue();
-  return last;
-}
-
 /** Like map(), with a step for each item. */
 export function* mapSteps<Item, Result>(
   items: readonly Item[],

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
-import { calculateInSlices, inSlices, type Steps } from "../../src/base/timers.ts";
+import { inSlices, type Steps } from "../../src/base/timers.ts";
 
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {
@@ -11,17 +11,15 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
   }
 }
 
-for (const run of [inSlices, calculateInSlices]) {
-  for (const [tickMs, ticks] of [
-    [1, 500],
-    [200, 21],
-  ] as const) {
-    test(`${run.name}: a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
-      const timers = timersWithTicksOf(tickMs);
-      await run(work(timers, 1_000), timers);
-      assert.equal(timers.ticks, ticks);
-    });
-  }
+for (const [tickMs, ticks] of [
+  [1, 500],
+  [200, 21],
+] as const) {
+  test(`a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
+    const timers = timersWithTicksOf(tickMs);
+    await inSlices(work(timers, 1_000), timers);
+    assert.equal(timers.ticks, ticks);
+  });
 }
 
 test("one long tick does not lengthen a slice", async () => {

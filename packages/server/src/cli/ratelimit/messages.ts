@@ -1,14 +1,12 @@
 // Envoy's messages as objects, for /json and for dynamic metadata. Other calls do not pay for these codecs.
 
-import { fileURLToPath } from "node:url";
-import protobuf from "protobufjs";
 import { merge } from "../../base/merge.ts";
 import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
 import { findRule } from "../../frontends/envoy/rule-tree.ts";
 import { toStruct } from "../../frontends/envoy/struct.ts";
+import { loadProto } from "../../net/protobuf/encoders.ts";
 
-const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
-const root = protobuf.loadSync(fileURLToPath(PROTO));
+const root = loadProto("envoy/service/ratelimit/v3/rls.proto");
 export const REQUEST = root.lookupType("RateLimitRequest");
 export const RESPONSE = root.lookupType("RateLimitResponse");
 export const AS_OBJECT = { longs: Number, enums: String };

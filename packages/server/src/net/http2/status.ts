@@ -1,6 +1,7 @@
 // Statuses of gRPC, and how they are sent.
 
 import type { IncomingHttpHeaders } from "node:http2";
+import { unescape as percentDecode } from "node:querystring";
 import { literal } from "./hpack.ts";
 
 export const STATUS = {
@@ -47,17 +48,8 @@ export function encodeTrailers({ code, details }: CallStatus): Buffer {
 
 /** For a client: returns why a call failed, by its headers and trailers. */
 export function describeFailure(headers: IncomingHttpHeaders): string {
-  const { "grpc-status": grpc, ":status": http } = headers;
-  if (grpc !== undefined) return `gRPC status ${grpc}: ${decodeDetails(headers)}`;
+  const { "grpc-status": grpc, "grpc-message": details = "", ":status": http } = headers;
+  if (grpc !== undefined) return `gRPC status ${grpc}: ${percentDecode(String(details))}`;
   if (http !== undefined) return `HTTP status ${http} without a gRPC status`;
   return "the connection was closed";
-}
-
-/** gRPC percent-encodes the details. */
-function decodeDetails({ "grpc-message": details = "" }: IncomingHttpHeaders): string {
-  try {
-    return decodeURIComponent(details.toString());
-  } catch {
-    return details.toString();
-  }
 }

@@ -1,7 +1,7 @@
 // The metrics of gossip, read from its counters and its state when they are scraped.
 
 import type { GossipCounts } from "tidegate-control";
-import { calculateInSlices, type Timers } from "tidegate-control/base";
+import { createSlicer, type Timers } from "tidegate-control/base";
 import { by, type Metric } from "../../telemetry/exposition.ts";
 
 const HELP = {
@@ -24,7 +24,9 @@ const HELP = {
 export async function* gossipMetrics(counts: GossipCounts, timers: Timers): AsyncGenerator<Metric> {
   const status = counts.status();
   if (status === undefined) return;
-  const debts = (await calculateInSlices(status.debts(), timers))!;
+  const pauseIfDue = createSlicer(timers);
+  let debts = { keys: 0, units: 0 };
+  for (debts of status.debts()) await pauseIfDue();
   const { peers, joined, rounds, lagMs, keys, keysWaiting, forgivenUnits } = status;
   const inState = (state: string) => peers.filter((peer) => peer.state === state).length;
   yield metric("messages_total", by("direction", counts.messages));
