@@ -22,7 +22,8 @@ var (
 	validURL   = regexp.MustCompile(`^https?://[^?#@\s]+$`)
 	validToken = regexp.MustCompile(`^[!-~]*$`)
 	// A variable that no program has expanded. A random token may contain "${x}".
-	placeholder = regexp.MustCompile(`^\$(\{.+\}|\(.+\)|[A-Z]+_[A-Z\d_]{3,})$|\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]`)
+	placeholder = regexp.MustCompile(
+		`^(\$(\{.+\}|\(.+\)|[A-Z\d]+_[A-Z\d_]{3,})|\{\{.+\}\})$|\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]`)
 )
 
 // Options configure a [Client]. Only URLs is required.

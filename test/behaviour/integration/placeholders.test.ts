@@ -15,7 +15,7 @@ const VALUE = `\${PASSWORD:-S3CRET-default}`;
 const ENCODED = encodeURIComponent(VALUE);
 const REJECTED = /^(?!.*S3CRET).*has a placeholder/s;
 
-test("finds the placeholders of Compose, Spring, Kubernetes, GitHub and shells", () => {
+test("finds the placeholders of Compose, Spring, Kubernetes, Helm, GitHub and shells", () => {
   for (const rest of [
     "{A}",
     "{A:-x}",
@@ -25,10 +25,12 @@ test("finds the placeholders of Compose, Spring, Kubernetes, GitHub and shells",
     "{{ secrets.a }}",
     "(cat a)",
     "MY_SECRET",
+    "K8S_SECRET",
   ])
     for (const value of [`$${rest}`, `$${rest}\n`, `Bearer $${rest}`, `new,$${rest},old`])
       assert.ok(hasPlaceholder(value), value);
-  for (const value of [`prod-\${SECRET}-1`, '"$(SECRET)"']) assert.ok(hasPlaceholder(value), value);
+  for (const value of [`prod-\${SECRET}-1`, '"$(SECRET)"', "{{ .Values.secret }}"])
+    assert.ok(hasPlaceholder(value), value);
 });
 
 test("a random secret may contain a dollar sign", () => {

@@ -99,7 +99,8 @@ class Client:
         urls = [url] if isinstance(url, str) else list(url)
         if not urls or not all(re.fullmatch(r"https?://[^?#@\s]+", one) for one in urls):
             raise ValueError('url must be a URL such as "http://127.0.0.1:8080" without a user, or a list of them')
-        if re.search(r"^\$(\{.+\}|\(.+\)|[A-Z]+_[A-Z\d_]{3,})$|\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]", token or ""):
+        placeholder = r"^(\$(\{.+\}|\(.+\)|[A-Z\d]+_[A-Z\d_]{3,})|\{\{.+\}\})$|\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]"
+        if re.search(placeholder, token or ""):
             raise ValueError('token has a placeholder such as ${NAME}; pass the token itself, as in os.environ["NAME"]')
         if token is not None and not re.fullmatch("[!-~]+", token):
             raise ValueError("token must be printable ASCII without spaces; check for a trailing newline")

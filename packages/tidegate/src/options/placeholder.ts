@@ -2,8 +2,8 @@
 
 import { type FieldName, invalid, pathOf } from "./problem.ts";
 
-/** A whole word: ${a.b}, ${NAME:-default}, ${{ secrets.name }}, $(cat file) or $TWO_WORDS. */
-const WHOLE = /(^|[ ,])\$(\{.+\}|\(.+\)|[A-Z]+_[A-Z\d_]{3,})(,|$)/;
+/** A whole word: ${a.b}, ${NAME:-default}, ${{ secrets.name }}, $(cat file), $TWO_WORDS or {{ name }}. */
+const WHOLE = /(^|[ ,])(\$(\{.+\}|\(.+\)|[A-Z\d]+_[A-Z\d_]{3,})|\{\{.+\}\})(,|$)/;
 /** Inside a word, only a name in capitals counts, because a random secret may contain "${x}". */
 const INSIDE = /\$[{(][A-Z][A-Z\d_]{2,}(:[-?].*)?[})]/;
 
