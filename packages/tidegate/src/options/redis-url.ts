@@ -53,7 +53,7 @@ export function parseRedisUrl(url: string): RedisUrl {
     sentinelPassword: parameters.get("sentinelPassword"),
   };
   for (const part of Object.values(address))
-    rejectPlaceholder("url", part, "pass the complete URL, to the service in TIDEGATE_STORE");
+    rejectPlaceholder("url", part, "pass the real URL; for the service, move it to TIDEGATE_STORE");
   if (kind !== "sentinel" && /(^|&)sentinel/.test(query)) {
     throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
   }

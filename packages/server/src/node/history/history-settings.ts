@@ -29,7 +29,7 @@ const entries = {
   secret: optional(
     secret(
       text("a string of at least 16 characters, the same on all nodes", /^[\s\S]{16}/),
-      "set TIDEGATE_HISTORY_SECRET to the secret itself",
+      "remove it, and put the secret in TIDEGATE_HISTORY_SECRET",
     ),
     { description: "for `history.keys: hashed`: at least 16 characters, the same on all nodes" },
   ),

@@ -44,7 +44,7 @@ const secretLine = text(
 );
 /** A variable needs the commas. They separate in the file too, so that a value means the same in both. */
 const secrets = convert(
-  oneOrMany(secret(secretLine, "set TIDEGATE_PEERS_SECRET to the secret itself")),
+  oneOrMany(secret(secretLine, "remove it, and put the secret in TIDEGATE_PEERS_SECRET")),
   (lines): readonly string[] => lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
 );
 
