@@ -65,11 +65,14 @@ function timeoutProblems(
   // A store counts as busy, and calls may wait for it, from 50 calls in flight, or 25 reservations or calls with two
   // units. A settlement that gets lost stays in flight for a second.
   const isHeavy = backend !== undefined || limits.some(({ unit }) => unit === "tokens");
-  const mayQueue = traffic.some(({ rate = 0, burst }) => {
+  const hasBusyStream = traffic.some(({ rate = 0, burst }) => {
     const lostSettlements = backend === undefined ? 0 : 2 * loss * rate;
     const inFlight = (rate * timeout) / 1_000 + lostSettlements;
     return inFlight >= 50 || (isHeavy && burst !== undefined && burst.requests >= 25);
   });
+  // The bursts of several streams can coincide, and 100 calls in flight make any store busy.
+  const inBursts = traffic.reduce((sum, { burst }) => sum + (burst?.requests ?? 0), 0);
+  const mayQueue = hasBusyStream || inBursts >= 100;
   if (!isPaused && latencyMs.max > (mayQueue ? MAX_QUEUE_MS : timeout)) {
     problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
   }

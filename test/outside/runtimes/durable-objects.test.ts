@@ -190,5 +190,5 @@ test("random histories match the model", async () => {
   });
   const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
   for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
-    assert.equal(await findFault(replay, world, seed), undefined);
+    assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
 });

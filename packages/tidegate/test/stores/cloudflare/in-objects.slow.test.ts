@@ -49,7 +49,7 @@ test("random histories match the model", async () => {
   const replay =
     "npm test -- packages/tidegate/test/stores/cloudflare/in-objects.slow.test.ts --seed";
   for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
-    assert.equal(await findFault(replay, world, seed), undefined);
+    assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
 });
 
 test("a failing object has a circuit of its own, which later calls close without any timer", async () => {

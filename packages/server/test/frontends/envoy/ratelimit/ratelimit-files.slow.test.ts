@@ -110,7 +110,7 @@ test("config import prints a file with the same configuration", async (context) 
     stdout: { write: (text: string) => printed.push(text) },
     stderr: { write() {} },
   };
-  assert.equal(importConfig(["missing"], { ...source, ...streams }), 2);
+  assert.throws(() => importConfig(["missing"], { ...source, ...streams }), { exitCode: 2 });
   assert.equal(importConfig(["config"], { ...source, ...streams }), 0);
   const imported = await serveFiles(context, { "tidegate.yaml": printed.join("") });
   const { sources: _, ...settings }: LimiterSettings = configuration;
