@@ -142,7 +142,11 @@ interface Pending {
 }
 
 function startWorker(url: string): Worker {
-  const execArgv = ["--conditions=@tidegate/source", `--import=${RESOLVER}`];
+  const execArgv = [
+    "--conditions=@tidegate/source",
+    `--import=${RESOLVER}`,
+    "--disable-warning=TIDEGATE_STORE_NOT_PERSISTENT",
+  ];
   const child = fork(WORKER, [url], { execArgv, stdio: ["ignore", 2, 2, "ipc"] });
   running.add(child);
   return new Worker(child);

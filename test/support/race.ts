@@ -10,13 +10,16 @@ export interface Round {
   readonly seed: number;
   /** Approximate number of calls. */
   readonly calls: number;
-  /** Number of workers to kill in the middle. */
+  /** Number of workers to kill while they have calls in flight. */
   readonly kills: number;
 }
 
 /** Workers killed in a round, and how much later each is killed after its calls were sent. */
 const KILLS = 3;
 const LATER_US = 300;
+
+/** Attempts to kill a worker with calls in flight, before a round fails. */
+const MAX_ATTEMPTS = 100;
 
 /**
  * Runs the rounds that `npm run explore -- races` asks for; by default one round of `calls` calls. Each round has
@@ -50,35 +53,38 @@ const LANES_EACH = 16;
 
 /**
  * Repeats `act` in many concurrent lanes until the fleet has made all calls of the round. A lane belongs to the worker
- * at its `position`, and continues with its replacement. Any error of `act` but Unanswered ends the race. Returns the
- * number of calls that killed workers left unanswered.
+ * at its `position`, and continues with its replacement. Any error of `act` but Unanswered ends the race.
+ *
+ * A worker may answer all its calls before the signal arrives. Such a kill does not count, and the race goes on until
+ * enough kills have left calls unanswered.
  */
 export async function race(
   fleet: Fleet,
   { seed, calls, kills }: Round,
   act: (random: SeededRandom, position: number) => Promise<void>,
-): Promise<number> {
+): Promise<void> {
   const before = fleet.asked;
   const firstKilled = createSeededRandom(seed).below(FLEET_SIZE);
-  const killings: Promise<number>[] = [];
+  let attempts = 0;
+  let hits = 0;
+  let isKilling = false;
   let failed = false;
-  const killWhereDue = (position: number) => {
-    const made = killings.length;
-    const due = ((made + 1) * calls) / (kills + 1);
+  const killIfDue = async (position: number) => {
     // Kill one after the other, so that their replacements live for a while.
-    if (
-      made === kills ||
-      fleet.asked - before < due ||
-      position !== (firstKilled + made) % FLEET_SIZE
-    )
-      return;
-    killings.push(fleet.kill(position, made * LATER_US));
+    const isDue = hits < kills && fleet.asked - before >= ((hits + 1) * calls) / (kills + 1);
+    if (!isDue || isKilling || position !== (firstKilled + attempts) % FLEET_SIZE) return;
+    isKilling = true;
+    const unanswered = await fleet.kill(position, (attempts % KILLS) * LATER_US);
+    if (unanswered > 0) hits += 1;
+    attempts += 1;
+    failed ||= attempts === MAX_ATTEMPTS;
+    isKilling = false;
   };
   const lane = async (position: number, random: SeededRandom) => {
-    while (fleet.asked - before < calls && !failed) {
+    while ((fleet.asked - before < calls || hits < kills) && !failed) {
       try {
         const done = act(random, position);
-        killWhereDue(position);
+        void killIfDue(position);
         await done;
       } catch (error) {
         failed ||= !(error instanceof Unanswered);
@@ -90,10 +96,9 @@ export async function race(
     return lane(index % FLEET_SIZE, createSeededRandom(seed ^ Math.imul(index + 1, 0x9e3779b1)));
   });
   const ended = await Promise.allSettled(lanes);
-  const unanswered = await Promise.all(killings);
   await fleet.ready();
   for (const one of ended) if (one.status === "rejected") throw one.reason;
-  return unanswered.reduce((sum, count) => sum + count, 0);
+  assert.equal(hits, kills, "the killed processes had calls in flight");
 }
 
 /** How long a denial is stored if its key has held units. */

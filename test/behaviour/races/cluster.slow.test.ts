@@ -52,7 +52,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     const seen = { allowed: 0, denied: 0 };
     let count = 0;
-    const unanswered = await race(fleet, round, async (random, position) => {
+    await race(fleet, round, async (random, position) => {
       count += 1;
       const id = `${round.seed}-${count}`;
       const entries = groupOf(random, `${round.seed}-${Math.floor(count / GROUPS_EACH)}`);
@@ -66,12 +66,12 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
       assert.ok(units <= LIMITS[policy as PolicyName], `${units} of ${policy}:${key} in use`);
     });
     assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
-    return { ledger, unanswered };
+    return ledger;
   }
 
   test("traps 2, 3: no limit is ever exceeded, and denied groups are refunded exactly", async () => {
     await runRounds(fleet, 4_000, async (round) => {
-      const { ledger } = await raceGroups({ ...round, kills: 0 }, { repeated: false });
+      const ledger = await raceGroups({ ...round, kills: 0 }, { repeated: false });
       const { exact } = await checkAccounts(ledger, fleet, client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
     });
@@ -79,19 +79,17 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
 
   test("trap 2: processes killed before a refund leave no limit exceeded", async () => {
     await runRounds(fleet, 4_000, async (round) => {
-      const { ledger, unanswered } = await raceGroups(round, { repeated: false });
+      const ledger = await raceGroups(round, { repeated: false });
       await checkAccounts(ledger, fleet, client);
-      assert.ok(unanswered > 0, "the killed processes had calls in flight");
     });
   });
 
   test("trap 4: a group retried under its id, also after a kill, is charged once or refunded in full", async () => {
     await runRounds(fleet, 4_000, async (round) => {
       const twice = { ...round, calls: 2 * round.calls };
-      const { ledger, unanswered } = await raceGroups(twice, { repeated: true });
+      const ledger = await raceGroups(twice, { repeated: true });
       const { exact } = await checkAccounts(ledger, fleet, client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(unanswered > 0, "the killed processes had calls in flight");
     });
   });
 });

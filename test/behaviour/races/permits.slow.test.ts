@@ -33,7 +33,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
     await runRounds(fleet, 5_000, async (round) => {
       const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
-      const unanswered = await race(fleet, round, async (random, position) => {
+      await race(fleet, round, async (random, position) => {
         const asked = { policy: "expiring", key: random.pick(KEYS), cost: random.between(1, 3) };
         const { key, cost } = asked;
         const askedMs = performance.now();
@@ -57,10 +57,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
         const elsewhere = random.below(4) === 0 ? random.below(FLEET_SIZE) : position;
         hold.ended(await fleet.call(elsewhere, "release", { ...asked, id: permit.id }));
       });
-      assert.ok(
-        unanswered > 0 && held > round.calls / 20,
-        `${held} held, ${unanswered} unanswered`,
-      );
+      assert.ok(held > round.calls / 20, `${held} held`);
       for (const key of KEYS) {
         const { resetAfterMs } = await fleet.call(0, "peek", { policy: "expiring", key });
         assert.ok(resetAfterMs <= TTL_MS, `all of ${key} comes back within ${resetAfterMs} ms`);
@@ -80,7 +77,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
       const ledger = new Ledger(() => LIMITS.held);
       const left: { readonly policy: string; readonly key: string; readonly id: string }[] = [];
       let count = 0;
-      const unanswered = await race(fleet, round, async (random, position) => {
+      await race(fleet, round, async (random, position) => {
         count += 1;
         const key = `${round.seed}-${random.pick(KEYS)}`;
         const cost = random.between(1, 3);
@@ -98,7 +95,7 @@ describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, 
         await insist(position, (at) => fleet.call(at, "release", asked));
         done();
       });
-      assert.ok(unanswered > 0 && left.length > 0, `${unanswered} unanswered, ${left.length} left`);
+      assert.ok(left.length > 0, `${left.length} left`);
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, KEYS.length, "all sums are exact");
       for (const permit of left) {

@@ -33,7 +33,7 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
       const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
       const seen = { allowed: 0, denied: 0 };
       let count = 0;
-      const unanswered = await race(fleet, round, async (random) => {
+      await race(fleet, round, async (random) => {
         count += 1;
         const id = `${round.seed}-${count}`;
         const key = `${round.seed}-${Math.floor(count / REQUESTS_EACH)}-${random.below(2)}`;
@@ -59,7 +59,6 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
       });
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(unanswered > 0, "the killed processes had calls in flight");
       assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
     });
   });

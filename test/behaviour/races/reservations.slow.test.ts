@@ -45,7 +45,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const room = estimated.reduce((sum, policy) => sum + LIMITS[policy] * keysOf[policy]!, 0);
     let asked = 0;
     let count = 0;
-    const unanswered = await race(fleet, round, async (random, position) => {
+    await race(fleet, round, async (random, position) => {
       count += 1;
       const policy = random.pick(estimated);
       const cost = random.between(1, max);
@@ -76,7 +76,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       const again = await fleet.call(somewhere(random, position), "settle", held, random.below(20));
       assert.ok(again.settled, "a second settlement changes nothing");
     });
-    return { ledger, unanswered };
+    return ledger;
   }
 
   for (const kind of KINDS) {
@@ -84,7 +84,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       skip: onlyLong,
     }, async () => {
       await runRounds(fleet, 5_000, async (round) => {
-        const { ledger } = await raceReservations({ ...round, kills: 0 }, kind);
+        const ledger = await raceReservations({ ...round, kills: 0 }, kind);
         const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
         assert.equal(exact, ledger.accounts.length, "all sums are exact");
         assert.ok(units > round.calls / 10, `${units} units`);
@@ -96,9 +96,8 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     skip: onlyLong,
   }, async () => {
     await runRounds(fleet, 5_000, async (round) => {
-      const { ledger, unanswered } = await raceReservations(round, FEW_KEYS);
+      const ledger = await raceReservations(round, FEW_KEYS);
       await checkAccounts(ledger, fleet, redis.client);
-      assert.ok(unanswered > 0, "the killed processes had calls in flight");
     });
   });
 
