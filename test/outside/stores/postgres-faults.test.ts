@@ -167,12 +167,32 @@ test("a server that calls itself PGlite is rejected, and keeps no connection", a
   await eventually(async () => assert.deepEqual(await sessionsOf("lite"), []));
 });
 
+async function createSecuredRole(name: string, password: string): Promise<void> {
+  await createRole(name, `PASSWORD '${password}'`);
+  const [{ hba_file: file } = {}] = await server.query("SHOW hba_file");
+  writeFileSync(`${file}`, `host all ${name} all scram-sha-256\n${readFileSync(`${file}`)}`);
+  await server.query("SELECT pg_reload_conf()");
+}
+
+test("a placeholder from a function or PGPASSWORD is rejected, even if the server accepts it", async (context) => {
+  context.after(extendTimeouts());
+  const placeholder = `\${DB_PASSWORD}`;
+  await createSecuredRole("guessed", placeholder);
+  const { hostname: host, port, pathname } = new URL(server.url);
+  const login = { host, port: Number(port), database: pathname.slice(1), user: "guessed" };
+  const isRejected = async (config: object) => {
+    const store = new InRows(new InPostgres(config, "tidegate.counts"));
+    await assert.rejects(store.ping(), /the password has a placeholder/);
+  };
+  await eventually(() => isRejected({ ...login, password: async () => placeholder }));
+  process.env.PGPASSWORD = placeholder;
+  context.after(() => delete process.env.PGPASSWORD);
+  await isRejected(login);
+});
+
 test("a login without the password leaves no socket open", async (context) => {
   context.after(extendTimeouts());
-  await createRole("secured", "PASSWORD 'secret'");
-  const [{ hba_file: file } = {}] = await server.query("SHOW hba_file");
-  writeFileSync(`${file}`, `host all secured all scram-sha-256\n${readFileSync(`${file}`)}`);
-  await server.query("SELECT pg_reload_conf()");
+  await createSecuredRole("secured", "secret");
   await eventually(async () => {
     const socket = new Socket();
     const config = {

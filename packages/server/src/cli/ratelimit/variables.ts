@@ -1,7 +1,7 @@
 // The variables of envoyproxy/ratelimit, and the setting of each. docs/coming-from/envoy-ratelimit.md lists them.
 
 import { posix } from "node:path";
-import { MAX_TIMEOUT_MS, show } from "tidegate/internal/options";
+import { HAS_PLACEHOLDER, hasPlaceholder, MAX_TIMEOUT_MS, show } from "tidegate/internal/options";
 import { merge } from "../../base/merge.ts";
 import type { Environment } from "../../config/environment.ts";
 import type { NumberHeaders } from "../../frontends/envoy/write-response.ts";
@@ -57,6 +57,8 @@ const oneOf =
   (...words: string[]) =>
   (text: string) =>
     words.includes(text.toLowerCase()) || fail(`must be ${words.join(" or ")}, got ${show(text)}`);
+const credential = (text: string) =>
+  hasPlaceholder(text) && fail(`${HAS_PLACEHOLDER}; set it to the password itself`);
 const pairs = (separator: string) => (text: string) => {
   const all = text.matchAll(new RegExp(`([^,${separator}]+)${separator}([^,]*)`, "g"));
   return Object.fromEntries(Array.from(all, ([, name, value]) => [name!.trim(), value]));
@@ -178,6 +180,8 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   BACKEND_TYPE: { as: oneOf("redis") },
   REDIS_URL: { to: "store", default: "/var/run/nutcracker/ratelimit.sock", as: redisUrl },
   REDIS_TYPE: { as: oneOf("single", "cluster", "sentinel") },
+  REDIS_AUTH: { as: credential },
+  REDIS_SENTINEL_AUTH: { as: credential },
   REDIS_TLS: { as: flag },
   REDIS_TLS_CACERT: { to: "redis.tls.ca", if: redisTls },
   REDIS_TLS_CLIENT_CERT: { to: "redis.tls.cert", if: redisTls },

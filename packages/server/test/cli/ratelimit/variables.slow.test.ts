@@ -77,6 +77,8 @@ const UNSAFE: [variables: string, message: string][] = [
     "GRPC_SERVER_USE_TLS=true GRPC_SERVER_TLS_CERT=a GRPC_CLIENT_TLS_SAN=envoy",
     "GRPC_CLIENT_TLS_SAN needs GRPC_CLIENT_TLS_CACERT",
   ],
+  [`REDIS_AUTH=\${PASSWORD:-x}`, "REDIS_AUTH has a placeholder"],
+  [`REDIS_SENTINEL_AUTH=\${PASSWORD:-x}`, "REDIS_SENTINEL_AUTH has a placeholder"],
   ["REDIS_TLS=on", "REDIS_TLS must be true or false"],
   ["REDIS_TIMEOUT=200", 'REDIS_TIMEOUT must be a duration such as 200ms, got "200"'],
   ["GRPC_UDS=/run/a.sock", "GRPC_UDS is not supported"],

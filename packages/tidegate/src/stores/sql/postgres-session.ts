@@ -1,6 +1,7 @@
 // A connection of the package pg, while a transaction has it.
 
 import pg, { type Connection, type PoolClient } from "pg";
+import { HAS_PLACEHOLDER, hasPlaceholder } from "../../options/placeholder.ts";
 import type { PreparedStatements } from "./prepared-statements.ts";
 
 /** SQL and its parameters. Keys belong into the parameters: logs and traces show the SQL. */
@@ -14,6 +15,9 @@ class ClosingClient extends pg.Client {
   // @ts-expect-error A pool uses only this overload.
   override connect(callback: (error?: Error) => void): void {
     super.connect((error: Error) => {
+      // By now, pg has read the password from its source: also from a function, PGPASSWORD or .pgpass.
+      if (hasPlaceholder(this.password))
+        error = new Error(`the password ${HAS_PLACEHOLDER}; pass the password itself`);
       if (error) this.connection.stream.destroy();
       callback(error);
     });
