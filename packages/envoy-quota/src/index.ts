@@ -11,4 +11,4 @@ export {
 export { COUNTED_MS, REPORT_MS } from "./divided-limit.ts";
 export { BLOCKED, type QuotaLimit, quotaLimits, UNLIMITED } from "./quota-limits.ts";
 export { QuotaNode, type QuotaNodeOptions } from "./quota-node.ts";
-export type { Assignment, EnvoyLink, QuotaKey, QuotaStream, Usage } from "./quota-stream.ts";
+export type { Assignment, EnvoyLink, QuotaKey, Usage } from "./quota-stream.ts";

@@ -19,7 +19,6 @@ export {
 export {
   type FileProblem,
   formatProblem,
-  type Position,
   sortProblems,
   whyUnreadable,
 } from "./file-problem.ts";
@@ -29,7 +28,6 @@ export {
   below,
   convert,
   type OutputOf,
-  type Parsed,
   type Path,
   parse,
   parsePart,
@@ -50,7 +48,6 @@ export {
   policyWith,
 } from "./policies.ts";
 export {
-  type Check,
   checked,
   checkedText,
   decimal,

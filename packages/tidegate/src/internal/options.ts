@@ -1,14 +1,12 @@
 // The entry point "tidegate/internal/options": the checks of the library, for programs that read options from
 // elsewhere, such as a file. Errors name the path of the option, its value and the remedy.
 
-export type { AlgorithmTraits } from "../algorithms/algorithm.ts";
 export { hasTrait } from "../algorithms/algorithms.ts";
 export { keptCounts } from "../algorithms/changed-limits.ts";
 export { derivedName } from "../algorithms/limit-id.ts";
 export { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 export {
   ALGORITHMS,
-  type AlgorithmDescription,
   type AlgorithmOption,
   describeLimit,
   formatNumber,
@@ -28,7 +26,6 @@ export {
   joinWords,
   MAX_UNITS,
   NAME_PATTERN,
-  type NumberBounds,
   nearest,
   optionError,
   unknownKey,
@@ -40,13 +37,11 @@ export {
 export {
   formatPeerAddress,
   isHostName,
-  type PeerAddress,
   parsePeerAddress,
 } from "../options/peer-address.ts";
 export { HAS_PLACEHOLDER, hasPlaceholder, rejectPlaceholder } from "../options/placeholder.ts";
 export {
   describeProblem,
-  type FieldName,
   invalid,
   show,
   within,
@@ -56,7 +51,6 @@ export { redactText, redactUrl } from "../options/redact.ts";
 export {
   DEFAULT_KEY_PREFIX,
   parseRedisUrl,
-  type RedisUrl,
   validateKeyPrefix,
 } from "../options/redis-url.ts";
 export { asTrustAnchors } from "../options/trust-anchors.ts";

@@ -82,8 +82,9 @@ export class Pauses {
   }
 
   begin(key: KeyRequest): SentCall {
-    const traffic = this.#traffic.get(nameOf(key)) ?? new Traffic();
-    setNewest(this.#traffic, nameOf(key), traffic, MAX_KEYS);
+    const name = nameOf(key);
+    const traffic = this.#traffic.get(name) ?? new Traffic();
+    setNewest(this.#traffic, name, traffic, MAX_KEYS);
     const { unanswered, refills } = traffic;
     const sentAt = nowMs();
     const denials = sentAt < traffic.denialsExpireAt ? traffic.denials : 0;

@@ -8,6 +8,7 @@ import {
   withCrossed,
 } from "../../decisions/decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
+import { getOrCreate } from "../../policy/memoize.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 
 /** Maximum number of denials. The oldest are dropped first. */
@@ -153,11 +154,7 @@ export class DenialCache {
 
   #set(key: string, denial: CachedDenial): void {
     const { name } = denial.policy;
-    let keys = this.#young.get(name);
-    if (keys === undefined) {
-      keys = new Map();
-      this.#young.set(name, keys);
-    }
+    const keys = getOrCreate(this.#young, name, () => new Map());
     if (!keys.has(key)) this.#youngSize += 1;
     keys.set(key, denial);
     this.isEmpty = false;
