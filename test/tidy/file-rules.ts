@@ -1,16 +1,38 @@
 // Rules for the text of a file, in any language. Each function returns the problems as sentences.
 
-const MAX_LINES = 400;
+import { extname } from "node:path";
+
+const MAX_CODE_LINES = 400;
 const MAX_COLUMNS = 120;
 
-export function lengthProblems(text: string): string[] {
-  const lines = text.trimEnd().split("\n");
-  const long = lines.flatMap((line, index) =>
-    line.length > MAX_COLUMNS
-      ? [`line ${index + 1} has ${line.length} of ${MAX_COLUMNS} columns`]
-      : [],
-  );
-  return lines.length > MAX_LINES ? [`${lines.length} of ${MAX_LINES} lines`, ...long] : long;
+/** Comments that begin a line. A comment that follows code does not change the count. */
+const C_STYLE_COMMENTS = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm;
+const COMMENTS_BY_EXTENSION: Record<string, RegExp> = {
+  ".lua": /^[ \t]*--.*/gm,
+  ".py": /^[ \t]*(#.*|"""\S[\s\S]*?""")/gm,
+};
+
+/** Only code counts towards the length of a file, so that nobody deletes a comment or a blank line to make room. */
+export function lengthProblems(path: string, text: string): string[] {
+  const problems: string[] = [];
+
+  const codeLines = countCodeLines(path, text);
+  if (codeLines > MAX_CODE_LINES) {
+    problems.push(`${codeLines} of ${MAX_CODE_LINES} lines of code`);
+  }
+
+  for (const [index, line] of text.split("\n").entries()) {
+    if (line.length > MAX_COLUMNS) {
+      problems.push(`line ${index + 1} has ${line.length} of ${MAX_COLUMNS} columns`);
+    }
+  }
+  return problems;
+}
+
+function countCodeLines(path: string, text: string): number {
+  const comments = COMMENTS_BY_EXTENSION[extname(path)] ?? C_STYLE_COMMENTS;
+  const lines = text.replace(comments, "").split("\n");
+  return lines.filter((line) => line.trim() !== "").length;
 }
 
 /**

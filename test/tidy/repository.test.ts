@@ -40,7 +40,7 @@ holds(
   files.filter(
     (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && !REDIS_SCRIPTS.includes(path),
   ),
-  (_path, text) => lengthProblems(text),
+  lengthProblems,
 );
 holds(
   "nothing is left unfinished, skipped or tied to one machine",

@@ -17,10 +17,16 @@ function cases(rows: readonly (readonly [string, () => string[], number])[]): vo
 
 describe("lengths", () => {
   cases([
-    ["400 lines", () => lengthProblems("a\n".repeat(400)), 0],
-    ["401 lines", () => lengthProblems("a\n".repeat(401)), 1],
-    ["120 columns", () => lengthProblems("a".repeat(120)), 0],
-    ["121 columns", () => lengthProblems("a".repeat(121)), 1],
+    ["400 lines", () => lengthProblems("a.ts", "a\n".repeat(400)), 0],
+    ["401 lines", () => lengthProblems("a.ts", "a\n".repeat(401)), 1],
+    ["blank lines", () => lengthProblems("a.ts", "a\n\n".repeat(400)), 0],
+    ["comments", () => lengthProblems("a.ts", "// b\n/**\n * c\n */\na\n".repeat(400)), 0],
+    ["comments in Lua", () => lengthProblems("a.lua", "-- b\na\n".repeat(400)), 0],
+    ["comments in Python", () => lengthProblems("a.py", '# b\n"""c\n"""\na\n'.repeat(400)), 0],
+    ["code beside comments", () => lengthProblems("a.ts", "/* b */ a // c\n".repeat(401)), 1],
+    ["private fields", () => lengthProblems("a.ts", "#a;\n".repeat(401)), 1],
+    ["120 columns", () => lengthProblems("a.ts", "a".repeat(120)), 0],
+    ["121 columns", () => lengthProblems("a.ts", "a".repeat(121)), 1],
   ]);
 });
 
