@@ -34,6 +34,7 @@ const DEBIAN = {
   haproxy: "haproxy",
   nutcracker: "nutcracker",
   pgbouncer: "pgbouncer",
+  pgpool: "pgpool2",
   sqlite3: "sqlite3",
   umoci: "umoci",
   bwrap: "bubblewrap",

@@ -1,4 +1,4 @@
-// Starts a real PostgreSQL, or a PgBouncer in front of it, on a free port. The programs must be on the PATH.
+// Starts a real PostgreSQL, its standby or a pooler in front of it, on a free port. The programs must be on the PATH.
 
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -26,7 +26,7 @@ export interface PostgresServer {
   stop(): Promise<void>;
 }
 
-/** Neither program runs as root. */
+/** None of the programs runs as root. */
 const USER = process.getuid!() === 0 ? { uid: 65_534, gid: 65_534, cwd: tmpdir() } : {};
 
 function createFolder(): string {
@@ -37,10 +37,28 @@ function createFolder(): string {
 
 /** @param settings such as "fsync=off". */
 export async function startPostgres(settings: readonly string[] = []): Promise<PostgresServer> {
-  const [folder, port] = [createFolder(), await freePort()];
+  const folder = createFolder();
   const data = ["-D", join(folder, "data")];
   const options = "--no-sync --auth trust --username postgres --encoding UTF8 --locale C";
   await promisify(execFile)("initdb", [...data, ...options.split(" ")], USER);
+  return serveData(folder, settings);
+}
+
+/** Starts a streaming replica of a server. */
+export async function startStandby(
+  primary: PostgresServer,
+  settings: readonly string[] = [],
+): Promise<PostgresServer> {
+  const folder = createFolder();
+  const copy = ["--dbname", primary.url, "-D", join(folder, "data")];
+  const options = ["--no-sync", "--checkpoint=fast", "--write-recovery-conf"];
+  await promisify(execFile)("pg_basebackup", [...copy, ...options], USER);
+  return serveData(folder, settings);
+}
+
+async function serveData(folder: string, settings: readonly string[]): Promise<PostgresServer> {
+  const port = await freePort();
+  const data = ["-D", join(folder, "data")];
   const all = [
     `port=${port}`,
     "listen_addresses=127.0.0.1",
@@ -68,6 +86,41 @@ export async function startPgBouncer(server: PostgresServer): Promise<PostgresSe
   ];
   writeFileSync(file, lines.join("\n"));
   return serve("pgbouncer", [file], { folder, port });
+}
+
+/**
+ * Starts a Pgpool-II that sends as many statements as it can to the standby.
+ * @param settings lines of pgpool.conf.
+ */
+export async function startPgpool(
+  primary: PostgresServer,
+  standby: PostgresServer,
+  settings: readonly string[],
+): Promise<PostgresServer> {
+  const [folder, port] = [createFolder(), await freePort()];
+  const file = join(folder, "pgpool.conf");
+  const folderSettings = ["socket_dir", "pcp_socket_dir", "logdir", "memqcache_oiddir"];
+  const lines = [
+    "backend_clustering_mode = 'streaming_replication'",
+    "listen_addresses = '127.0.0.1'",
+    `port = ${port}`,
+    "pcp_listen_addresses = ''",
+    `pid_file_name = '${join(folder, "pgpool.pid")}'`,
+    ...folderSettings.map((name) => `${name} = '${folder}'`),
+    "num_init_children = 4",
+    "sr_check_user = 'postgres'",
+    "load_balance_mode = on",
+    "backend_hostname0 = '127.0.0.1'",
+    `backend_port0 = ${primary.port}`,
+    "backend_weight0 = 0",
+    "backend_hostname1 = '127.0.0.1'",
+    `backend_port1 = ${standby.port}`,
+    "backend_weight1 = 1",
+    ...settings,
+  ];
+  writeFileSync(file, `${lines.join("\n")}\n`);
+
+  return serve("pgpool", ["--dont-detach", "--config-file", file], { folder, port });
 }
 
 async function serve(program: string, args: string[], place: { folder: string; port: number }) {

@@ -9,12 +9,14 @@ import { createPool, PostgresSession, type Statement, type TextRows } from "./po
 import {
   BEGIN,
   IS_STANDBY,
+  LOCK_SCHEMA,
   PostgresTable,
   READ_CLOCK,
   ROLLBACK,
   SET_UP,
   SET_UP_ASYNC,
   SET_UP_LOCKS,
+  terminateSessions,
 } from "./postgres-statements.ts";
 import { PreparedStatements } from "./prepared-statements.ts";
 import { type RowDatabase, type RowTransaction, TRANSACTION_MS } from "./row-database.ts";
@@ -144,10 +146,9 @@ export class InPostgres implements RowDatabase {
    * transaction would leave one more behind, so none begins until this one has ended.
    */
   async #endAbandoned(session: PostgresSession): Promise<void> {
-    const sql =
-      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state <> 'idle' AND query LIKE $1";
-    const [ended] = await session.run([sql, `%${this.#tag}`]);
-    if (ended!.length > 0)
+    const [rows] = await session.run(terminateSessions(this.#tag));
+    const stillRunning = Number(rows![0]![0]);
+    if (stillRunning > 0)
       throw new Error(
         "the last commit has not finished; check the disk and the synchronous standbys of the database",
       );
@@ -168,10 +169,8 @@ export class InPostgres implements RowDatabase {
       this.persistenceRemedy = `Run ALTER ROLE ${role} SET synchronous_commit = on`;
     if (persistence === null) {
       const definition = this.#table.definition().slice(schema === null ? 0 : 1);
-      // IF NOT EXISTS fails if two nodes run it at once.
-      const lock: Statement = ["SELECT pg_advisory_xact_lock(hashtext('tidegate'))"];
       const statements = definition.map((sql): Statement => [sql]);
-      await session.run(BEGIN, SET_UP, lock, ...statements, ["COMMIT"]).catch((cause) => {
+      await session.run(BEGIN, SET_UP, LOCK_SCHEMA, ...statements, ["COMMIT"]).catch((cause) => {
         if (cause.code !== NO_PERMISSION) throw cause;
         const sql = `${definition.join("; ").replace(/\s+/g, " ")}; ${this.#grants()};`;
         const missing = `the table ${name} is missing, and the role cannot create it (${messageOf(cause)})`;

@@ -25,24 +25,38 @@ const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
 /** A node that vanishes in the middle of a message does not count as idle. PostgreSQL has this setting from 17 on. */
 const MAX_AGE = `CASE current_setting('transaction_timeout', true)
   WHEN '0' THEN set_config('transaction_timeout', '5s', true) END`;
+const LOCK_SETTINGS = `${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true),
+  ${MAX_AGE}`;
 /** In microseconds. Not now(): that is the time before the locks were taken. */
 const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
 
-/** Pgpool-II would send a read to a standby, which may lag behind. */
-const ON_PRIMARY = "/*NO LOAD BALANCE*/";
+/**
+ * Pgpool-II may answer a SELECT from its cache, or send it to a standby that lags behind. Depending on its settings, it
+ * ignores both hints in comments and volatile functions, but it always sends a locking SELECT to the primary. So every
+ * SELECT here has a locking clause. Without a table to apply to, the clause locks nothing.
+ */
+const ON_PRIMARY = "FOR SHARE";
 
-export const SET_UP: Statement = [`SELECT ${SETTINGS}`];
-export const READ_CLOCK: Statement = [`SELECT ${CLOCK}`];
-export const IS_STANDBY: Statement = [`${ON_PRIMARY} SELECT pg_is_in_recovery()`];
+export const SET_UP: Statement = select(SETTINGS);
+export const READ_CLOCK: Statement = select(CLOCK);
+export const IS_STANDBY: Statement = select("pg_is_in_recovery()");
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 export const ROLLBACK: Statement = ["ROLLBACK"];
 
 /** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for a second. */
-export const SET_UP_LOCKS: Statement = [
-  `SELECT ${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true), ${MAX_AGE}`,
-];
+export const SET_UP_LOCKS: Statement = select(LOCK_SETTINGS);
 /** Like SET_UP_LOCKS. The commit waits neither for the disk nor for a standby. */
-export const SET_UP_ASYNC: Statement = [`${SET_UP_LOCKS[0]}, ${ASYNC_COMMIT}`];
+export const SET_UP_ASYNC: Statement = select(`${LOCK_SETTINGS}, ${ASYNC_COMMIT}`);
+
+/** Lets one node at a time create the table, because IF NOT EXISTS fails if two nodes run it at once. */
+export const LOCK_SCHEMA: Statement = select("pg_advisory_xact_lock(hashtext('tidegate'))");
+
+/** Terminates the sessions that are still running a statement with this tag at its end, and selects their number. */
+export function terminateSessions(tag: string): Statement {
+  const count = `(SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+    WHERE state <> 'idle' AND query LIKE $1)`;
+  return select(count, `%${tag}`);
+}
 
 export class PostgresTable {
   /** With its schema. */
@@ -71,24 +85,24 @@ export class PostgresTable {
 
   /** Selects the schema and the table's persistence, each null if it is missing; two settings; role; version. */
   inspect(): Statement {
-    const sql = `${ON_PRIMARY} SELECT to_regnamespace($1),
+    const columns = `to_regnamespace($1),
       (SELECT relpersistence FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relname = $2),
       current_setting('fsync'), current_setting('synchronous_commit'), quote_ident(current_user), version()`;
-    return [sql, ...this.name.split(".")];
+    return select(columns, ...this.name.split("."));
   }
 
   /** Selects the name and the state of each row, and the transaction that has locked it last, or 0. */
   read(names: readonly string[]): Statement {
-    return [
-      `${ON_PRIMARY} SELECT name, state, xmax FROM ${this.#quoted} WHERE ${isOneOf(names)}`,
-      names.join("\n"),
-    ];
+    // A read must not wait for writers, so its locking clause applies only to a subquery without a table.
+    const sql = `SELECT name, state, xmax FROM ${this.#quoted}, (SELECT) AS no_table
+      WHERE ${isOneOf(names)} ${ON_PRIMARY} OF no_table`;
+    return [sql, names.join("\n")];
   }
 
   /** Like `read`, for the rows that can be locked without a wait. */
   lock(names: readonly string[]): Statement {
-    const [sql, ...parameters] = this.read(names);
-    return [`${sql} FOR UPDATE SKIP LOCKED`, ...parameters];
+    const sql = `SELECT name, state, xmax FROM ${this.#quoted} WHERE ${isOneOf(names)} FOR UPDATE SKIP LOCKED`;
+    return [sql, names.join("\n")];
   }
 
   /**
@@ -101,7 +115,7 @@ export class PostgresTable {
       WHERE (SELECT true FROM ${this.#quoted} WHERE name = wanted) IS NULL ON CONFLICT (name) DO NOTHING`;
     return [
       BEGIN,
-      [`SELECT ${SETTINGS}, ${ASYNC_COMMIT}`],
+      select(`${SETTINGS}, ${ASYNC_COMMIT}`),
       [insert, names.toSorted().join("\n"), `${expires}`],
       ["COMMIT"],
     ];
@@ -118,7 +132,7 @@ export class PostgresTable {
       EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
     const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', $2, true)`;
     const waitMs = Math.min(Math.max(Math.round(WAIT_SHARE * ageMs), MIN_WAIT_MS), MAX_WAIT_MS);
-    return [[`SELECT ${settings}`, names.join("\n"), `${waitMs}`], [block]];
+    return [select(settings, names.join("\n"), `${waitMs}`), [block]];
   }
 
   /** An upsert finds its rows by the index, whatever the statistics of the table are. */
@@ -142,6 +156,11 @@ export class PostgresTable {
       WHERE expires < $1 ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED))`;
     return [sql, `${Math.floor(now / 1_000_000)}`, `${max}`];
   }
+}
+
+/** Evaluates expressions on the primary. */
+function select(expressions: string, ...parameters: string[]): Statement {
+  return [`SELECT ${expressions} ${ON_PRIMARY}`, ...parameters];
 }
 
 /** Names and states are printable ASCII, so a list of them can be one string of lines. */
