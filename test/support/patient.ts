@@ -53,8 +53,7 @@ export function unhurried<T>(work: () => Promise<T>): Promise<T> {
 
 /**
  * A Redis store pings again after its process has stood still, which a busy machine can cause at any moment. This
- * switches those pings off, for tests that count the commands or keys in Redis, or freeze one master. Returns a
- * function that undoes it.
+ * switches those pings off, for tests that count the commands or keys in Redis. Returns a function that undoes it.
  */
 export function ignorePauses(): () => void {
   const { begin } = Connecting.prototype;

@@ -13,7 +13,7 @@ import { type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { extendTimeouts, ignorePauses, unhurried } from "tidegate-test-support/patient";
+import { extendTimeouts, unhurried } from "tidegate-test-support/patient";
 import {
   type RedisServer,
   startRedis,
@@ -181,8 +181,7 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("one master of a Cluster: only its keys reject, in time, and they recover", async (t) => {
-    t.after(ignorePauses());
+  test("one master of a Cluster: only its keys reject, in time, and they recover", async () => {
     // The other masters must not declare the Cluster down, however long the test takes.
     const cluster = await startRedisCluster(() => ["--cluster-node-timeout", "60000"]);
     const [hung] = cluster.nodes;

@@ -65,7 +65,7 @@ export function openIoredis(login: Login, delayMs: () => number) {
   const { Redis, Cluster, Command } = loadIoredis();
   if (Command?.prototype?.toWritable === undefined)
     throw invalid({ path: ["url"], wrong: "needs the real ioredis", remedy: NO_MOCK });
-  // Version 4 does not pass a command its connection, so OwnCall could not close one that hangs.
+  // Version 4 does not pass a command its connection, so we could not close one that hangs.
   if (Command.prototype.toWritable.length === 0) {
     const remedy = "upgrade ioredis, or pass a client";
     throw invalid({ path: ["url"], wrong: "needs ioredis 5 or later", remedy });
@@ -101,6 +101,8 @@ export function openIoredis(login: Login, delayMs: () => number) {
   }
   return new Cluster([...address.nodes], {
     clusterRetryStrategy: delayMs,
+    // The ready check asks a random node. If that node is down, ioredis closes its connections to all the others.
+    enableReadyCheck: false,
     retryDelayOnTryAgain: TRY_AGAIN_MS,
     // It includes a new connection, with TLS and the login, and before that the wait for a password.
     slotsRefreshTimeout: CONNECT_TIMEOUT_MS + (login.password ? READ_MS : 0),

@@ -1,20 +1,16 @@
 // A command that can be abandoned: ioredis then never sends it, whichever queue it is in. By itself, ioredis sends
 // commands from its offline queue even after they have timed out. Only for connections that Tidegate opens.
 
+import type { Socket } from "node:net";
 import type { Command } from "ioredis";
 import { loadIoredis } from "./open-ioredis.ts";
 
 /** A command that can be abandoned. */
 export interface OwnCall extends Command {
-  /** Set to false after the command was sent or queued. While it is true, a write happens without delay. */
-  atOnce: boolean;
   /** Number of times that it was written, and the connection of the last time. */
   writes: number;
-  lastStream: object | undefined;
-  /**
-   * Rejects the command and prevents it from being sent. If it was written without delay, its connection has been
-   * silent for the caller's whole wait, or is that far behind. That connection is destroyed, with all its unsent data.
-   */
+  lastStream: Socket | undefined;
+  /** Rejects the command, and prevents it from being written from now on. */
   abandon(error: Error): void;
 }
 
@@ -26,16 +22,13 @@ export function createOwnCallClass(): new (
   ...args: ConstructorParameters<typeof Command>
 ) => OwnCall {
   return class extends loadIoredis().Command {
-    atOnce = true;
     writes = 0;
-    lastStream: object | undefined;
+    lastStream: Socket | undefined;
     #abandoned = false;
-    #stream: { destroy?(error: Error): unknown } | undefined;
 
-    override toWritable(stream: object): string | Buffer {
+    override toWritable(stream: Socket): string | Buffer {
       if (this.#abandoned) return NOTHING;
-      // If a Cluster has moved the slot, the command is written again. The first connection has answered by then.
-      this.#stream = this.atOnce ? stream : undefined;
+
       this.writes += 1;
       this.lastStream = stream;
       return super.toWritable(stream);
@@ -45,7 +38,6 @@ export function createOwnCallClass(): new (
       this.#abandoned = true;
       this.args = [];
       this.reject(error);
-      this.#stream?.destroy?.(error);
     }
   };
 }

@@ -8,7 +8,7 @@
 
 import type { Cluster, Redis } from "ioredis";
 import { isConnectTimeout, messageOf } from "../../errors.ts";
-import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
+import { afterSteps, BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { CONNECTING_MS } from "./connecting.ts";
@@ -20,6 +20,7 @@ import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ior
 import { createOwnCallClass, type OwnCall } from "./own-call.ts";
 import { watchSetUp } from "./own-set-up.ts";
 import type { ConnectionEvents, RedisCommands } from "./redis-commands.ts";
+import { resetSocket } from "./reset-socket.ts";
 import { followSentinels } from "./sentinels.ts";
 
 /** Time before the timeout at which the error of a moving slot should have arrived. */
@@ -162,7 +163,6 @@ export class OwnConnection implements RedisCommands {
     const mayLeaveNode = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
     if (this.#state === "open") this.#client.sendCommand(call);
     else this.#waiting.add(call);
-    call.atOnce = false;
     // After the write, so that Redis works meanwhile.
     const cancelTimeout = this.#startTimeout(call, waitMs);
     try {
@@ -189,12 +189,28 @@ export class OwnConnection implements RedisCommands {
    * earlier: a slow reply must not cost the connection. Returns a function that cancels the timeout.
    */
   #startTimeout(call: OwnCall, waitMs: number): () => void {
+    const writesAtStart = call.writes;
+    const afterFullTimeout = () => {
+      const error = new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
+      call.abandon(error);
+
+      // A call that was queued or redirected has reached its connection late. That connection gets a full timeout too.
+      const wasWrittenLate = call.writes > writesAtStart;
+      if (wasWrittenLate) {
+        afterSteps(systemTimer, CALL_TIMEOUT_MS, () => this.#resetIfUnanswered(call, error));
+      } else {
+        this.#resetIfUnanswered(call, error);
+      }
+    };
+
     const afterWait = () => {
-      if (this.#waiting.has(call)) return this.#abandon(call, waitMs);
+      if (this.#waiting.has(call)) return this.#abandonWaiting(call, waitMs);
+
       // Even at 0 ms, this timer lets data be read that arrived while this process was busy.
       const restMs = Math.max(CALL_TIMEOUT_MS - waitMs, 0);
-      cancel = systemTimer.after(restMs, () => this.#abandon(call, CALL_TIMEOUT_MS));
+      cancel = systemTimer.after(restMs, afterFullTimeout);
     };
+
     const options = this.#state === "open" || this.#keepsProcess ? undefined : BACKGROUND;
     let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), afterWait, options);
     return () => cancel();
@@ -209,8 +225,8 @@ export class OwnConnection implements RedisCommands {
   }
 
   /** Sends a command on the connection that has answered a call. Resolves with undefined if it takes too long. */
-  async #sendAfter({ lastStream }: OwnCall, [name, ...args]: string[]): Promise<unknown> {
-    const node = (this.#client as Cluster).nodes?.().find(({ stream }) => stream === lastStream);
+  async #sendAfter(call: OwnCall, [name, ...args]: string[]): Promise<unknown> {
+    const node = this.#findLink(call);
     if (node === undefined) throw new Error("the connection was closed during the call");
     return waitAtMost(CALL_TIMEOUT_MS, systemTimer, node.call(name!, ...args));
   }
@@ -226,13 +242,31 @@ export class OwnConnection implements RedisCommands {
     this.#rejectWaiting();
   }
 
-  #abandon(call: OwnCall, waitedMs: number): void {
-    const waited = this.#waiting.delete(call);
+  #abandonWaiting(call: OwnCall, waitedMs: number): void {
+    this.#waiting.delete(call);
     call.abandon(
-      waited && this.#lastError !== undefined
-        ? connectionError(this.#lastError, this.#login)
-        : new Error(`no ${waited ? "connection" : "answer"} within ${waitedMs} ms`),
+      this.#lastError === undefined
+        ? new Error(`no connection within ${waitedMs} ms`)
+        : connectionError(this.#lastError, this.#login),
     );
+  }
+
+  /** Resets the connection that still owes the reply to an abandoned call: it is silent, or too far behind. */
+  #resetIfUnanswered(call: OwnCall, error: Error): void {
+    const socket = call.lastStream;
+    if (socket === undefined || socket.destroyed) return;
+
+    // ioredis sends the calls of a lost Cluster node to any other node, which answers with a redirection. Such a call
+    // times out while it waits for the lost node, and the healthy node must keep its connection.
+    const unanswered = this.#findLink(call)?.commandQueue.toArray();
+    const hasAnswered = unanswered?.every(({ command }) => command !== call);
+    if (!hasAnswered) resetSocket(socket, error);
+  }
+
+  /** Returns the client on whose socket a call was last written; undefined if ioredis has given that socket up. */
+  #findLink({ lastStream }: OwnCall): Redis | undefined {
+    const links = this.cluster ? (this.#client as Cluster).nodes() : [this.#client as Redis];
+    return links.find(({ stream }) => stream === lastStream);
   }
 
   #sendWaiting(): void {

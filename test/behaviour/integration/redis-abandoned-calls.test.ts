@@ -1,0 +1,74 @@
+// A connection with an abandoned call must end with a TCP reset, or the kernel would deliver the call after an outage.
+// A test needs privileges to drop packets, so a relay in front of Redis observes how the connection ends.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { describe, type TestContext, test } from "node:test";
+import { eventually } from "tidegate-test-support/eventually";
+import { freePort } from "tidegate-test-support/free-port";
+import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
+
+const CERTIFICATE = `${import.meta.dirname}/../../fixtures/tls/certificate.pem`;
+const KEY = `${import.meta.dirname}/../../fixtures/tls/key.pem`;
+const NEVER_ANSWERED = ["BLPOP", "empty", "0"];
+
+describe("an abandoned call resets its connection", { skip: onlyLong || withoutRedis }, () => {
+  for (const scheme of ["redis", "rediss"] as const) {
+    test(`${scheme}://, and a new connection follows`, async (t) => {
+      const { send, errorCodes } = await connectThroughRelay(t, scheme);
+      await eventually(() => send(["PING"]));
+
+      await assert.rejects(send(NEVER_ANSWERED), /no answer within/);
+
+      await eventually(() => assert.ok(errorCodes.has("ECONNRESET")));
+      await eventually(() => send(["PING"]));
+    });
+  }
+
+  test("also if the call had to wait for that connection", async (t) => {
+    // On a busy machine, the call may expire before it is written. The test then begins anew.
+    const errorCodes = await eventually(async () => {
+      const { send, errorCodes } = await connectThroughRelay(t, "redis");
+      await assert.rejects(send(NEVER_ANSWERED), /no answer within/);
+      return errorCodes;
+    });
+
+    await eventually(() => assert.ok(errorCodes.has("ECONNRESET")));
+  });
+});
+
+async function connectThroughRelay(t: TestContext, scheme: "redis" | "rediss") {
+  const tlsPort = await freePort();
+  const files = ["--tls-cert-file", CERTIFICATE, "--tls-key-file", KEY];
+  const server = await startRedis({
+    args: ["--tls-port", String(tlsPort), ...files, "--tls-auth-clients", "no"],
+  });
+  t.after(server.stop);
+
+  const usesTls = scheme === "rediss";
+  const { port, errorCodes } = await startRelay(t, usesTls ? tlsPort : server.port);
+  const tls = usesTls ? { ca: readFileSync(CERTIFICATE, "utf8") } : undefined;
+  const connection = connectRedis(`${scheme}://localhost:${port}`, { tls });
+  t.after(() => connection.close?.());
+
+  return { send: (command: string[]) => connection.send("", command, 1_000), errorCodes };
+}
+
+/** Passes bytes on to a port, and collects the errors of its clients' sockets. */
+async function startRelay(t: TestContext, targetPort: number) {
+  const errorCodes = new Set<string | undefined>();
+  const relay = createServer((client) => {
+    const target = connect(targetPort, "127.0.0.1").on("error", () => client.destroy());
+    client.on("error", (error: NodeJS.ErrnoException) => errorCodes.add(error.code));
+    client.on("close", () => target.destroy());
+    client.pipe(target).pipe(client);
+  });
+  t.after(() => relay.close());
+
+  await once(relay.listen(0, "127.0.0.1"), "listening");
+  return { port: (relay.address() as AddressInfo).port, errorCodes };
+}

@@ -1,0 +1,78 @@
+// One primary of a Cluster hangs or is down. The keys of the other two must not notice.
+
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { createLimiter, fixedWindow, type Limiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { extendTimeouts, patient, unhurried } from "tidegate-test-support/patient";
+import {
+  type RedisServer,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
+import { onlyLong } from "tidegate-test-support/size";
+import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
+
+const KEYS = Array.from({ length: 30 }, (_, index) => `k${index}`);
+const policies = patient({ api: { limits: [fixedWindow({ limit: 1_000, window: "1d" })] } });
+
+describe("a Cluster with a failed primary", { skip: onlyLong || withoutRedis }, () => {
+  test("calls to a frozen primary do not cost the connections to the others", async (t) => {
+    const cluster = await startCluster(t);
+    const connection = connectRedis(cluster.url);
+    t.after(() => connection.close?.());
+
+    const [frozen] = cluster.nodes as [RedisServer];
+    const frozenKey = KEYS.find((key) => primaryOf(slotOf(key)) === 0)!;
+    const healthyKeys = KEYS.filter((key) => primaryOf(slotOf(key)) !== 0);
+    const readId = (key: string) => connection.send(key, ["CLIENT", "ID"], 1_000);
+    const readHealthyIds = () => unhurried(() => Promise.all(healthyKeys.map(readId)));
+    const idsBefore = await readHealthyIds();
+
+    // Once ioredis has dropped the frozen node, it sends that node's calls to a healthy one, which redirects them.
+    process.kill(frozen.pid, "SIGSTOP");
+    for (let calls = 0; calls < 6; calls += 1) {
+      await assert.rejects(connection.send(frozenKey, ["GET", frozenKey], 1_000));
+    }
+
+    assert.deepEqual(await readHealthyIds(), idsBefore);
+  });
+
+  for (const down of [0, 1, 2]) {
+    test(`a new limiter counts its first checks on the others while primary ${down} is down`, async (t) => {
+      t.after(extendTimeouts());
+      const cluster = await startCluster(t);
+      await cluster.nodes[down]!.stop();
+      const healthyKeys = KEYS.filter((key) => primaryOf(slotOfKey("api", key)) !== down);
+
+      // ioredis asks random nodes while it connects, so one start could pass by luck.
+      for (let starts = 0; starts < 10; starts += 1) {
+        const limiter = createLimiter({ store: redisStore({ url: cluster.url }), policies });
+        const sources = await readSources(limiter, healthyKeys).finally(() => limiter.close());
+        assert.deepEqual(sources, new Set(["store"]));
+      }
+    });
+  }
+});
+
+async function startCluster(t: TestContext) {
+  const cluster = await startRedisCluster(() => [
+    "--cluster-require-full-coverage",
+    "no",
+    "--cluster-node-timeout",
+    "60000",
+  ]);
+  t.after(cluster.stop);
+  return cluster;
+}
+
+function primaryOf(slot: number): number {
+  return [5_461, 10_922, 16_384].findIndex((end) => slot < end);
+}
+
+async function readSources(limiter: Limiter, keys: string[]): Promise<Set<string>> {
+  const decisions = await Promise.all(keys.map((key) => limiter.check({ policy: "api", key })));
+  return new Set(decisions.map(({ source }) => source));
+}
