@@ -63,6 +63,8 @@ export interface CallQueueOptions {
   readonly queues?: (() => number) | undefined;
   /** The shortest timeout of all calls to the store: calls with longer ones must not make these late. */
   shortestTimeoutMs(): number;
+  /** Whether "hybrid" gives no credit until the store has answered an announcement in time. */
+  readonly awaitsCredit?: (() => boolean) | undefined;
   /** Called for each call that is shed. */
   shed(): void;
 }
@@ -99,6 +101,9 @@ export class CallQueue implements Load, CallSender {
   }
 
   get #window(): number {
+    // An announcement waits behind the calls that all nodes have in flight. Full windows would make each one late.
+    if (this.#options.awaitsCredit?.()) return IN_FLIGHT;
+
     const scaled = IN_FLIGHT_PER_MS * this.#options.shortestTimeoutMs();
     return Math.min(Math.max(scaled, IN_FLIGHT), MAX_IN_FLIGHT);
   }

@@ -18,6 +18,8 @@ export class DividedPolicies {
   /** Each limiter has credit of its own, so a second one with the same policy must count as a node of its own. */
   #ofLimiter: LiveNodes | undefined;
   readonly #byName = new Map<string, { readonly nodes: LiveNodes; readonly count: NodeCount }>();
+  /** By name: the counts of the "hybrid" policies. */
+  readonly #creditCounts = new Map<string, NodeCount>();
 
   constructor(context: Context, node: ProcessNode, isDown: IsDown) {
     this.#context = context;
@@ -36,15 +38,21 @@ export class DividedPolicies {
       this.delete(name);
       return;
     }
+
     const nodes = policy.maxOvershoot > 0 ? this.#claimCredit(name) : this.#ofProcess;
     const before = this.#byName.get(name);
-    this.#byName.set(name, { nodes, count: nodes.join(name, expectedNodes, this.#isDown) });
+    const count = nodes.join(name, expectedNodes, this.#isDown);
+    this.#byName.set(name, { nodes, count });
     before?.nodes.leave(name, this.#isDown);
+
+    if (policy.maxOvershoot > 0) this.#creditCounts.set(name, count);
+    else this.#creditCounts.delete(name);
   }
 
   delete(name: string): void {
     this.#byName.get(name)?.nodes.leave(name, this.#isDown);
     this.#byName.delete(name);
+    this.#creditCounts.delete(name);
     if (this.#node.creditHolders.get(name) === this) this.#node.creditHolders.delete(name);
   }
 
@@ -55,6 +63,12 @@ export class DividedPolicies {
   /** Undefined if the nodes of this policy are not counted. */
   countOf({ name }: Policy): NodeCount | undefined {
     return (this.#byName.get(name) ?? this.#byName.get(withoutUnit(name)))?.count;
+  }
+
+  /** Whether "hybrid" lacks a certain count. Policies are announced together, so the oldest stands for all of them. */
+  get awaitsCredit(): boolean {
+    const oldest = this.#creditCounts.values().next().value;
+    return oldest !== undefined && !oldest.isCertain(this.#context.clock.steady());
   }
 
   /** See LiveNodes.wake(). */

@@ -161,6 +161,53 @@ test("a late answer counts from the time of its request, because more nodes may 
   );
 });
 
+test("a new node is certain two seconds after its first answer, however late that was", async () => {
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  store.set("hung");
+  nodes.start();
+  await timer.advanceMs(1_500);
+  store.set("up");
+  store.thaw();
+
+  await timer.advanceMs(1_999);
+  assert.equal(nodes.certainAt(clock.now()), undefined);
+
+  await timer.advanceMs(1);
+  assert.equal(nodes.certainAt(clock.now()), 1);
+});
+
+test("after an outage, one answer makes the count certain, and does not lower it", async () => {
+  const { nodes, clock, timer, store, state } = createTestNodes();
+  store.nodes = 7;
+  nodes.start();
+  await timer.advanceMs(3_000);
+  state.down = true;
+  await timer.advanceMs(6_000);
+  assert.equal(nodes.certainAt(clock.now()), undefined);
+
+  state.down = false;
+  store.nodes = 1;
+  await timer.advanceMs(750);
+
+  assert.equal(nodes.certainAt(clock.now()), 7);
+});
+
+test("the count stays certain while each answer takes almost a second", async () => {
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  const announce = store.announce.bind(store);
+  store.announce = async (...announcement) => {
+    await new Promise<void>((resolve) => timer.after(950, resolve));
+    return announce(...announcement);
+  };
+  nodes.start();
+  await timer.advanceMs(3_000);
+
+  for (let passedMs = 0; passedMs < 5_000; passedMs += 50) {
+    assert.equal(nodes.certainAt(clock.now()), 1, `after ${passedMs} ms`);
+    await timer.advanceMs(50);
+  }
+});
+
 test("stop() unregisters once, and ends the timer", async () => {
   const { nodes, timer, store } = createTestNodes();
   nodes.start();

@@ -95,3 +95,33 @@ test("in shadow mode, a distant node puts no key into debt", async () => {
   assert.equal((await near.peek({ ...KEY, cost: 0 })).remaining, 5);
   await close();
 });
+
+for (const asList of [false, true]) {
+  test(`until nodes are counted, quiet ${asList ? "lists" : "keys"} cost a slow store nothing`, async () => {
+    const nodes = createHybridNodes(
+      [fixedWindow({ limit: 40, window: "1m" })],
+      { timeout: 50 },
+      { asList },
+    );
+    const { limiter, store, timer } = nodes;
+    store.announce = () => new Promise(() => {});
+    store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
+    // Late answers open the circuit.
+    for (let ms = 0; ms < 1_000; ms += STEP_MS) {
+      void limiter.check({ policy: "api", key: "other" });
+      await timer.advanceMs(STEP_MS);
+    }
+
+    const quiet = await nodes.check("quiet");
+    await nodes.allowed(30, "busy");
+    store.delay = undefined;
+    await timer.advanceMs(1_000);
+
+    assert.equal(quiet.source, "fail-open");
+    assert.equal(await nodes.left("quiet"), 40);
+    assert.equal(await nodes.left("busy"), 10);
+
+    await nodes.close();
+    assert.equal(await nodes.left("quiet"), 39, "the debt is paid at the end");
+  });
+}
