@@ -2,7 +2,7 @@
 
 import type { Store } from "tidegate";
 import { type AnyStore, type RemoteStore, shareStore, unwrapStore } from "tidegate/internal";
-import type { SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
+import { countRosters, type SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
 import type { LocalStore, StoreProtocol } from "../../packages/tidegate/src/ports/store.ts";
 
 export type { LocalStore, SharedStore, StoreProtocol };
@@ -34,6 +34,18 @@ export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
   const open: SharedStore["open"] = (context) =>
     shared.open(countsNodes ? context : { ...context, onlyWatches: true });
   return Object.assign(remote, shared, { open });
+}
+
+/** Gives a stand-in a list of nodes, unless it has one. Without it, "hybrid" gives no credit. Nodes never expire. */
+export function addNodeList(store: StoreProtocol): void {
+  if ("announce" in store) return;
+
+  const rosterByNode = new Map<string, string>();
+  const announce: RemoteStore["announce"] = async (node, _ttlMs, roster) => {
+    rosterByNode.set(node, roster);
+    return countRosters([...rosterByNode.values()]);
+  };
+  asShared(Object.assign(store, { announce }));
 }
 
 /** Completes a stand-in that a limiter calls without a guard, in place. It may answer later, unlike a real one. */

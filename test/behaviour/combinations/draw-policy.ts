@@ -143,7 +143,7 @@ export function drawPlainPolicy(
   return { limits: [{ ...LIMITS[name](random.between(2, 6)), name }], ...withoutCredit(features) };
 }
 
-/** The model is exact: it tests that "hybrid" without credit is like "central". Simulations test credit. */
+/** The model is exact: it tests that "hybrid" without credit is like "central". See also run-credit-history.ts. */
 function withoutCredit({ coordination }: Pick<Features, "coordination">) {
   return coordination === "hybrid" && { maxOvershoot: 0.001 };
 }

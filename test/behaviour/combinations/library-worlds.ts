@@ -6,7 +6,7 @@ import { wrapStore } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import type { RedisServer } from "tidegate-test-support/redis-server";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
-import { asShared, type TestStore } from "tidegate-test-support/stores";
+import { addNodeList, asShared, type TestStore } from "tidegate-test-support/stores";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -143,6 +143,7 @@ export function libraryWorld(
   async function open(...[policies, seed]: Parameters<WorldKind["open"]>) {
     const clock = manualClock(START_MS);
     const { store, idle, loseSettlement, countWrites } = await openBackend(clock);
+    if (store && coordination === "hybrid") addNodeList(store);
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
@@ -193,5 +194,5 @@ export function libraryWorld(
       },
     } satisfies World;
   }
-  return { coordination, canWait: true, open };
+  return { coordination, nodes, canWait: true, open };
 }

@@ -13,6 +13,7 @@ import {
 import { type Answer, type Hold, Model } from "./model.ts";
 import { judgeCrossed } from "./model-crossings.ts";
 import { judgeUsage } from "./model-usage.ts";
+import { runCreditHistory } from "./run-credit-history.ts";
 import type { Frontend, World, WorldKind } from "./world.ts";
 
 const RESERVE_MS = 20_000;
@@ -37,14 +38,14 @@ interface Open {
  * @param replay that command, without the seed at its end.
  */
 export async function findFault(replay: string, kind: WorldKind, seed: number) {
-  const fault = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
+  let lines = await runHistory(drawHistory(seed, kind.coordination), kind, seed);
+
   // A service needs the plans of the other histories for its forward auth endpoints.
   const hasPlain = kind.canWait && seed % 4 === 1;
-  const lines =
-    fault ??
-    (hasPlain
-      ? await runHistory(drawPlainHistory(seed, kind.coordination), kind, seed)
-      : undefined);
+  if (hasPlain) lines ??= await runHistory(drawPlainHistory(seed, kind.coordination), kind, seed);
+
+  if (kind.coordination === "hybrid") lines ??= await runCreditHistory(kind, seed);
+
   return lines && [...lines, `Replay: ${replay} ${seed}`].join("\n");
 }
 

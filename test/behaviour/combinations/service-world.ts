@@ -3,6 +3,7 @@
 import { hash } from "node:crypto";
 import { type CoordinationName, manualClock } from "tidegate";
 import { createClient } from "tidegate-client";
+import { addNodeList } from "tidegate-test-support/stores";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startService } from "../../../packages/server/src/service.ts";
 import { adminOf } from "../../../packages/server/test/frontends/admin/support.ts";
@@ -63,6 +64,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     const clock = manualClock(START_MS);
     const timer = createManualTimer(clock);
     const store = isShared(coordination) && createSharedStore(clock, { slots: true });
+    if (store && coordination === "hybrid") addNodeList(store);
     const ports = {
       logger: createLogLines(),
       clock,
@@ -108,5 +110,5 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       },
     };
   }
-  return { coordination, canWait: false, hasSlots: isShared(coordination), open };
+  return { coordination, nodes: 1, canWait: false, hasSlots: isShared(coordination), open };
 }

@@ -43,6 +43,7 @@ export interface World {
 
 export interface WorldKind {
   readonly coordination: CoordinationName;
+  readonly nodes: number;
   /** Whether `schedule` can wait on the world's clock. */
   readonly canWait: boolean;
   /** Whether each key has a slot of its own. */

@@ -14,7 +14,7 @@ export interface Booking {
 
 /** One key, since its last audit. */
 export interface KeyAccount {
-  /** The audited limits get no credit, so "hybrid" must keep the bounds of "central". */
+  /** Without credit, "hybrid" must keep the bounds of "central". With it, see findCreditExcess(). */
   readonly coordination: "central" | "gossip";
   /** The count at the last audit. */
   readonly base: number;
@@ -38,13 +38,17 @@ const sumOf = (bookings: readonly Booking[]) => bookings.reduce((sum, { units })
 
 /** Whether the stated bounds allow that the count lacks this booking. */
 function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Disturbance): boolean {
-  const { killed, failover, slowestMs } = round;
+  const { killed, slowestMs } = round;
   if (coordination === "gossip")
     return (
       killed?.position === booking.position &&
       booking.sentMs <= killed.atMs &&
       booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
     );
+  return isDuringFailover(booking, round);
+}
+
+function isDuringFailover(booking: Booking, { failover }: Disturbance): boolean {
   if (failover === undefined) return false;
   return booking.endedMs >= failover.fromMs && booking.sentMs <= failover.toMs;
 }
@@ -74,6 +78,42 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
     const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
     if (sumOf(known) > limit)
       return `${sumOf(known)} units were allowed, and the bound is ${limit}`;
+  }
+  return undefined;
+}
+
+export interface CreditBucket {
+  readonly capacity: number;
+  readonly perSecond: number;
+  readonly maxOvershoot: number;
+  readonly nodes: number;
+}
+
+/** Holds each span of a key's allowed requests against the bound of a bucket on credit. Returns the first breach. */
+export function findCreditExcess(
+  bookings: readonly Booking[],
+  { capacity, perSecond, maxOvershoot, nodes }: CreditBucket,
+  round: Disturbance,
+): string | undefined {
+  const maxDebt = maxOvershoot * capacity;
+  // One node may have left and joined, in this round or just before it.
+  const restartUnits = (2 * maxDebt) / nodes;
+  // Besides the requests of its own time, a failover can lose the payments for earlier ones.
+  const lostPayments = round.failover === undefined ? 0 : maxDebt;
+  const burst = capacity + maxDebt + restartUnits + lostPayments;
+
+  const allowed = bookings
+    .filter((booking) => booking.outcome === "done" && !isDuringFailover(booking, round))
+    .toSorted((left, right) => left.endedMs - right.endedMs);
+
+  for (const { sentMs: fromMs } of allowed) {
+    let units = 0;
+    for (const booking of allowed.filter(({ sentMs }) => sentMs >= fromMs)) {
+      units += booking.units;
+      const seconds = (booking.endedMs - fromMs) / 1_000;
+      const bound = Math.floor(burst + (1 + maxOvershoot) * perSecond * seconds);
+      if (units > bound) return `${units} units were allowed, and the bound is ${bound}`;
+    }
   }
   return undefined;
 }

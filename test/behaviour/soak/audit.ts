@@ -4,9 +4,16 @@ import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { monotonicMs } from "../faults/orders.ts";
-import { type Disturbance, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
+import {
+  type Disturbance,
+  findCreditExcess,
+  findExcess,
+  type KeyAccount,
+  rangeOf,
+} from "./accounts.ts";
 import {
   AUDITED,
+  CREDIT_BUCKET,
   LARGE_LIMIT,
   type Member,
   type Nodes,
@@ -55,6 +62,8 @@ export class Auditor {
     /** The keys that ran out, and the most units that one of them got beyond its limit. */
     exhausted: 0,
     overshoot: 0,
+    /** The keys that ran out under the policy with credit. */
+    exhaustedOnCredit: 0,
   };
   readonly #nodes: Nodes;
   readonly #random: SeededRandom;
@@ -75,6 +84,7 @@ export class Auditor {
     await this.#flow(round);
     const effects = await event();
     await this.#flow(round);
+    if (this.#nodes.store) await this.#awaitCredit(round);
     this.#rounds += 1;
     this.traffic.round = new Round(this.#rounds);
     await eventually(() => assert.equal(round.busy, 0, "calls are in flight"));
@@ -87,6 +97,7 @@ export class Auditor {
       if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
       this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
     }
+    if (this.#nodes.store) this.#auditCredit(round, disturbance);
     assert.deepEqual([...this.traffic.problems, ...this.#nodes.errors].slice(0, 5), []);
   }
 
@@ -117,6 +128,27 @@ export class Auditor {
       ))
         assert.ok(round.allowedMs.get(name)! > sinceMs, `policy and node ${name} allow nothing`);
     });
+  }
+
+  /** A node that left every decision to the store would keep the bounds too. So each must give credit again. */
+  async #awaitCredit(round: Round): Promise<void> {
+    const sinceMs = monotonicMs();
+    await eventually(() => {
+      for (const position of POSITIONS) {
+        const creditMs = round.creditMs.get(position) ?? 0;
+        assert.ok(creditMs > sinceMs, `node ${position} gives no credit`);
+      }
+    });
+  }
+
+  #auditCredit(round: Round, disturbance: Disturbance): void {
+    const name = `credit ${round.smallKey}`;
+    const bookings = round.bookings.get(name) ?? [];
+
+    const excess = findCreditExcess(bookings, CREDIT_BUCKET, disturbance);
+    assert.equal(excess, undefined, `${name}: ${excess}`);
+
+    if (bookings.some(({ outcome }) => outcome === "denied")) this.totals.exhaustedOnCredit += 1;
   }
 
   /** Waits until no unit is held and all nodes agree. A count or a limit that stays wrong fails after a minute. */

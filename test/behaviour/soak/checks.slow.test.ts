@@ -2,7 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Booking, findExcess, type KeyAccount, rangeOf } from "./accounts.ts";
+import {
+  type Booking,
+  findCreditExcess,
+  findExcess,
+  type KeyAccount,
+  rangeOf,
+} from "./accounts.ts";
 import { trendsOf } from "./growth.ts";
 
 const CALM = { slowestMs: 10 };
@@ -46,6 +52,16 @@ test("one unit over the limit is a breach, unless gossip could not have delivere
   const breach = "11 units were allowed, and the bound is 10";
   assert.equal(excess("central"), breach);
   assert.deepEqual([excess("gossip", 300), excess("gossip", 0)], [breach, undefined]);
+});
+
+test("one unit over the bound of credit is a breach, also after a quiet time", () => {
+  // A burst may have the capacity of 30, a debt of 15, and 10 for a restart. Two seconds add 9.
+  const bucket = { capacity: 30, perSecond: 3, maxOvershoot: 0.5, nodes: 3 };
+  const excessWith = (units: number) =>
+    findCreditExcess([booking(1, 0), booking(55, 60_000), booking(units, 62_000)], bucket, CALM);
+
+  assert.equal(excessWith(9), undefined);
+  assert.equal(excessWith(10), "65 units were allowed, and the bound is 64");
 });
 
 test("steady growth is a leak; warming up and spikes are not", () => {

@@ -22,6 +22,13 @@ export const AUDITED = ["api", "web"] as const;
 export const SMALL_LIMIT = 40;
 /** The keys "sum:*" have this limit or more, and never reach it. */
 export const LARGE_LIMIT = 1e9;
+/** The bucket of the policy "credit", which exists only with a store. Each node has a credit of five units. */
+export const CREDIT_BUCKET = {
+  capacity: 30,
+  perSecond: 3,
+  maxOvershoot: 0.5,
+  nodes: POSITIONS.length,
+};
 
 const PERMISSIONS = ["check", "hold", "choose", "reset", "block", "admin"];
 const ACCESS = {
@@ -177,6 +184,7 @@ export class Nodes {
       api: audited("central"),
       // With thresholds, the store counts every unit, so that `usage` can audit them.
       web: { ...audited("hybrid"), thresholds: { total: ["100%"] } },
+      ...(this.store && { credit: creditPolicy() }),
       // Each key of these two comes once, and must leave no trace.
       visitors: {
         ...(this.store && { coordination: "hybrid", maxOvershoot: 1, onStoreFailure: "share" }),
@@ -185,4 +193,19 @@ export class Nodes {
       jobs: { limits: this.store ? lists : limits },
     };
   }
+}
+
+/** The store lacks the units on credit, so the audit holds only the answers of this policy against its bounds. */
+function creditPolicy(): object {
+  const bucketOf = (capacity: number, perSecond: number) => [
+    { name: "bucket", algorithm: "token-bucket", capacity, refill: `${perSecond}/s` },
+  ];
+  return {
+    coordination: "hybrid",
+    maxOvershoot: CREDIT_BUCKET.maxOvershoot,
+    timeout: "1s",
+    onStoreFailure: "deny",
+    limits: bucketOf(CREDIT_BUCKET.capacity, CREDIT_BUCKET.perSecond),
+    overrides: [{ key: "sum:*", limits: bucketOf(10_000, 1_000) }],
+  };
 }

@@ -21,9 +21,14 @@ describe("a short soak", { concurrency: true, skip: onlyRelease }, () => {
   for (const setup of ["redis", "gossip"] as const) {
     const skip = setup === "redis" && withoutRedis;
     test(`${setup}: usage shows the callers' count after each event`, { skip }, async () => {
-      const { calls, exhausted, samples } = await soak({ setup, durationMs: 0, seed: SEED });
+      const { calls, exhausted, exhaustedOnCredit, samples } = await soak({
+        setup,
+        durationMs: 0,
+        seed: SEED,
+      });
       for (const frontend of FRONTENDS) assert.ok(calls[frontend]! > 0, `${frontend} got calls`);
       assert.ok(exhausted > 0, "some keys have reached their limit");
+      if (setup === "redis") assert.ok(exhaustedOnCredit > 0, "so have some keys on credit");
       for (const [name, value] of Object.values(samples.at(-1)!).flatMap(Object.entries))
         assert.ok(value >= 0, name);
     });

@@ -34,6 +34,8 @@ export class Round {
   finished = 0;
   /** The time of the last request that was surely allowed, by "policy position". */
   readonly allowedMs = new Map<string, number>();
+  /** The time of the last request that was allowed on credit, by position. */
+  readonly creditMs = new Map<number, number>();
 
   constructor(number: number) {
     this.sumKeys = [0, 1, 2].map((index) => `sum:${number % 2}:${index}`);
@@ -78,6 +80,7 @@ export class Traffic {
 
   async #run(): Promise<void> {
     const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#peek, this.#pass];
+    if (this.#nodes.store) kinds.push(this.#useCredit);
     while (!this.#isStopped) {
       const { round } = this;
       const member = this.#random.pick(this.#nodes.running);
@@ -116,6 +119,20 @@ export class Traffic {
     await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
       frontend.check!(request, {}),
     );
+  }
+
+  /** One key gets far more requests than its bucket allows. The other stays far below it, and must not be denied. */
+  async #useCredit(visit: Visit): Promise<void> {
+    const { round, member } = visit;
+    for (const key of [round.smallKey, this.#random.pick(round.sumKeys)]) {
+      const request = { policy: "credit", key, cost: this.#random.between(1, 3) };
+      const frontend = this.#frontendFor(visit, "check", [request]);
+      const sentMs = monotonicMs();
+      const answer = await this.#take(visit, frontend, [request], () =>
+        frontend.check!(request, {}),
+      );
+      if (answer?.source === "credit") round.creditMs.set(member.position, sentMs);
+    }
   }
 
   async #reserve(visit: Visit): Promise<void> {

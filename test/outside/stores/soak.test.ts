@@ -9,9 +9,14 @@ import { soak } from "../../behaviour/soak/soak.ts";
 describe("a short soak of applications", { concurrency: true, skip: onlyRelease }, () => {
   for (const setup of ["postgres", "dashboard"] as const) {
     test(`${setup}: usage shows the callers' count after each event`, async () => {
-      const { calls, exhausted } = await soak({ setup, durationMs: 0, seed: SEED });
+      const { calls, exhausted, exhaustedOnCredit } = await soak({
+        setup,
+        durationMs: 0,
+        seed: SEED,
+      });
       assert.deepEqual(Object.keys(calls).sort(), ["library", "middleware"]);
       assert.ok(exhausted > 0, "some keys have reached their limit");
+      assert.ok(exhaustedOnCredit > 0, "so have some keys on credit");
     });
   }
 });

@@ -1,0 +1,161 @@
+// Runs a history on credit. No model can predict its answers, so each is held against docs/measurements/bounds.md: a
+// key gets no more than its overshoot, and is denied only near its limit.
+
+import assert from "node:assert/strict";
+import type { PolicyOptions } from "tidegate";
+import type { CompiledLimit } from "tidegate/internal";
+import { compileLimits } from "tidegate/internal/options";
+import { findCreditExcess } from "../../../packages/simulator/src/checks/credit-allowance.ts";
+import {
+  type AllowedRequest,
+  createUsageCounter,
+} from "../../../packages/simulator/src/checks/limit-account.ts";
+import { type Burst, drawCreditHistory, findLimits } from "./draw-credit-history.ts";
+import type { Policies, Request } from "./draw-history.ts";
+import type { Answer } from "./model.ts";
+import type { World, WorldKind } from "./world.ts";
+
+/** By this time the nodes have counted each other, and give credit. */
+const WARM_UP_MS = 3_000;
+
+/** Returns the steps up to a fault, and the fault; undefined if there is none. */
+export async function runCreditHistory(kind: WorldKind, seed: number) {
+  const { policies, steps } = drawCreditHistory(seed);
+  const world = await kind.open(policies, seed);
+  const runner = new CreditRunner(world, policies, kind.nodes);
+  try {
+    await world.pass(WARM_UP_MS);
+    for (const step of steps) {
+      runner.log(JSON.stringify(step));
+      if (step.kind === "pause") await world.pass(step.ms);
+      else if (step.kind === "reload") await runner.reload(step.policy);
+      else await runner.send(step);
+    }
+    assert.ok(runner.allowedOnCredit > 0, "no request was allowed on credit");
+    return undefined;
+  } catch (error) {
+    return [JSON.stringify(policies), ...runner.lines, String(error)];
+  } finally {
+    await world.close();
+  }
+}
+
+class CreditRunner {
+  readonly lines: string[] = [];
+  allowedOnCredit = 0;
+  readonly #world: World;
+  readonly #policies: Policies;
+  readonly #nodes: number;
+  /** By "policy key". */
+  readonly #bounds = new Map<string, KeyBounds>();
+
+  constructor(world: World, policies: Policies, nodes: number) {
+    this.#world = world;
+    this.#policies = policies;
+    this.#nodes = nodes;
+  }
+
+  log(line: string): void {
+    this.lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${line}`);
+  }
+
+  /** Changes the policy only for a key that sends nothing. The callers must get no new credit from that. */
+  reload(policy: string): Promise<void> {
+    const before = this.#policies[policy]!;
+    const overrides = [...before.overrides!, { key: `other-${this.lines.length}`, blocked: true }];
+    return this.#world.change({ kind: "reload", policy, options: { ...before, overrides } });
+  }
+
+  async send(burst: Burst): Promise<void> {
+    for (const choice of burst.frontends) {
+      const answer = await this.#world.finish(this.#call(burst, choice));
+      this.log(`  allowed: ${answer.allowed}, source: ${answer.source}`);
+      if (burst.kind !== "peek") this.#judge(burst.requests, answer);
+      await this.#world.pass(burst.gapMs);
+    }
+  }
+
+  async #call({ kind, requests }: Burst, choice: number): Promise<Answer> {
+    const method = kind === "check with id" ? "check" : kind;
+    const id = kind === "check with id" ? `id-${this.lines.length}` : undefined;
+    const capable = this.#world.frontends.filter(
+      (frontend) => method in frontend && frontend.can?.(requests, id) !== false,
+    );
+    const frontend = capable[choice % capable.length]!;
+
+    if (method === "peek") return frontend.peek!(requests[0]!);
+    if (method === "check") {
+      return frontend.check!(requests.length === 1 ? requests[0]! : requests, { id });
+    }
+
+    const reservation = await frontend.reserve!(requests, { ttl: 20_000 });
+    if (reservation.allowed) {
+      await frontend.settle!({ id: reservation.id, ttlMs: reservation.ttlMs, requests }, undefined);
+    }
+    return reservation;
+  }
+
+  #judge(requests: readonly Request[], { allowed, source }: Answer): void {
+    const atUs = 1_000 * this.#world.nowMs();
+    const unitsOf = ({ cost }: Request) => ({ atUs, trueUs: atUs, cost: Number(cost) });
+
+    if (!allowed) {
+      const mayDeny = requests.some((request) => this.#boundsOf(request).mayDeny(unitsOf(request)));
+      assert.ok(mayDeny, "denied, although no key was near its limit");
+      return;
+    }
+
+    for (const request of requests) this.#boundsOf(request).addAllowed(unitsOf(request));
+    if (source === "credit") this.allowedOnCredit += 1;
+  }
+
+  #boundsOf(request: Request): KeyBounds {
+    const name = `${request.policy} ${request.key}`;
+    const policy = this.#policies[request.policy]!;
+    const bounds = this.#bounds.get(name) ?? new KeyBounds(policy, request, this.#nodes);
+    this.#bounds.set(name, bounds);
+    return bounds;
+  }
+}
+
+/** The allowed requests of one key, and the bounds that the documentation states for them. */
+class KeyBounds {
+  readonly #limits: readonly CompiledLimit[];
+  readonly #maxOvershoot: number;
+  /** D in the documentation. */
+  readonly #maxDebt: number;
+  readonly #allowed: AllowedRequest[] = [];
+
+  constructor(policy: PolicyOptions, request: Request, nodes: number) {
+    const { maxOvershoot = 0, minCredit = 0 } = policy;
+    this.#limits = compileLimits(findLimits(policy, request));
+    this.#maxOvershoot = maxOvershoot;
+
+    const smallest = Math.min(...this.#limits.map(({ limit }) => limit));
+    this.#maxDebt = Math.max(maxOvershoot * smallest, minCredit * nodes);
+  }
+
+  /** @throws AssertionError if the key has got more than its bound. */
+  addAllowed(request: AllowedRequest): void {
+    this.#allowed.push(request);
+    const allowance = { maxOvershoot: this.#maxOvershoot, beyond: this.#maxDebt };
+    for (const limit of this.#limits) {
+      const { units } = findCreditExcess(limit, this.#allowed, allowance);
+      assert.ok(units === 0, `${units} units beyond the bound of a ${limit.algorithm}`);
+    }
+  }
+
+  /** Whether this request, or one in the last two windows, leaves fewer units than the key may owe. */
+  mayDeny(request: AllowedRequest): boolean {
+    const requests = [...this.#allowed, request];
+    for (const limit of this.#limits) {
+      const countUsed = createUsageCounter(limit, requests[0]!.atUs);
+      for (const earlier of requests) {
+        const left = limit.limit - countUsed(earlier);
+        const isRecent = earlier.atUs >= request.atUs - 2 * limit.windowUs;
+        if (isRecent && left < this.#maxDebt) return true;
+      }
+    }
+    return false;
+  }
+}
