@@ -8,6 +8,7 @@ import type { ActiveKey } from "./counts/register.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import type { Joining } from "./membership/joining.ts";
 import type { Peers } from "./membership/peers.ts";
+import { Congestion } from "./replication/congestion.ts";
 import type { Publisher } from "./replication/publisher.ts";
 import type { RemoteUsage } from "./replication/remote-usage.ts";
 import type { ReceivedMessage, Replica } from "./replication/replica.ts";
@@ -58,6 +59,7 @@ export class Gossiper {
   readonly #context: NodeContext;
   readonly #options: GossiperOptions;
   readonly #requests: RequestQueue;
+  readonly #congestion = new Congestion();
   readonly #updates: TriggeredUpdates;
   /** Buffer of all outgoing messages. Each one is sent before the next is written. */
   readonly #writer = new ByteWriter();
@@ -158,6 +160,7 @@ export class Gossiper {
     peers.refresh(now);
     this.#followUps.clear();
     this.#waitingSince.clear();
+    this.#congestion.forgetIdlePeers(now);
     if (!this.#isOpen) return;
     // Also ask unreachable nodes, and own addresses that may belong to another node by now.
     const unreachable = this.#chooseRandom(peers.unreachable(), cluster.hasJoined ? 1 : MAX_PROBES);
@@ -166,7 +169,9 @@ export class Gossiper {
     const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
     const own = peers.startOwnAddressChecks(now);
     const probed = new Set([...unreachable, ...slow, ...sources, ...own]);
-    for (const address of probed) this.#request(address);
+    for (const address of probed) {
+      if (!this.#isHeldBack(address)) this.#request(address);
+    }
     this.#requests.start(this.#chooseTargets(now), nextMs);
     joining.update(now);
   }
@@ -198,6 +203,8 @@ export class Gossiper {
 
   /** Sends a request whose answer the queue waits for. */
   #ask(address: string): void {
+    if (this.#isHeldBack(address)) return;
+
     this.#requests.expectAnswer(address);
     this.#waitingSince.set(address, this.#context.steady());
     this.#request(address);
@@ -208,7 +215,16 @@ export class Gossiper {
     return since !== undefined && this.#context.steady() - since < ASK_AGAIN_US;
   }
 
+  #isHeldBack(address: string): boolean {
+    const now = this.#context.steady();
+
+    // A node that is leaving has no time to wait, and a state transfer that pauses would time out and start again.
+    const isUrgent = this.#isLeaving || this.#options.stateTransfer.isPageDue(address, now);
+    return !isUrgent && this.#congestion.holdsBack(address, now);
+  }
+
   #request(address: string): void {
+    this.#congestion.recordRequest(address, this.#context.steady());
     const writer = this.#startMessage("syn", address);
     writer.end(false);
     this.#options.transport.send(address, writer.bytes);
@@ -241,7 +257,11 @@ export class Gossiper {
     }
     this.#requests.recordAnswer(header.askedAddress, bytes.length);
     if (wasUnreachable && node !== undefined && !peers.isUnreachable(node, now)) peers.refresh(now);
-    if (header.kind === "ack") this.#receiveAck(received);
+    if (header.kind === "ack") {
+      const answer = { roundTripUs: received.roundTripUs, bytes: bytes.length };
+      this.#congestion.recordAnswer(header.askedAddress, answer, now);
+      this.#receiveAck(received);
+    }
     if (!this.#isLeaving) this.#requests.sendNext();
   }
 

@@ -20,7 +20,7 @@ const TIMEOUT_FACTOR = 3;
 const WEIGHT = 0.25;
 
 /** Requests are sent one after another if recent messages reached this size. */
-const LARGE_BYTES = 4_096;
+export const LARGE_BYTES = 4_096;
 /** The remembered message size decays by this factor with each later message. */
 const KEPT = 0.9;
 

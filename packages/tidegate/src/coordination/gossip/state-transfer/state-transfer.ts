@@ -113,10 +113,16 @@ export class StateTransfer {
     return others;
   }
 
+  /** Whether it is time to request a page from this address. */
+  isPageDue(address: string, now: number): boolean {
+    const transfer = this.#transfer;
+    return transfer?.start.header.address === address && now >= transfer.askAt;
+  }
+
   /** Returns the page to request in a message to an address, if one is due. */
   wantedFrom(address: string, now: number): PageCursor | undefined {
     const transfer = this.#transfer;
-    if (transfer?.start.header.address !== address || now < transfer.askAt) return undefined;
+    if (transfer === undefined || !this.isPageDue(address, now)) return undefined;
     transfer.askAt = now + this.#context.horizonUs;
     return transfer.cursor;
   }
