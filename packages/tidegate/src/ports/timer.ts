@@ -3,7 +3,12 @@ import { withResolvers } from "../platform/es2024.ts";
 /** Runs work after a delay. Tests decide when a delay is over. */
 export interface Timer {
   /** Runs `work` once, after `delayMs`. The returned function cancels it. */
-  after(delayMs: number, work: () => void, options?: { readonly ref: boolean }): () => void;
+  after(delayMs: number, work: () => void, options?: TimerOptions): () => void;
+}
+
+interface TimerOptions {
+  /** Whether the timer keeps the process alive. */
+  readonly ref: boolean;
 }
 
 /** For a timer that no caller waits for, such as that of a probe. It does not keep the process alive. */
@@ -23,10 +28,15 @@ export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Pr
 export const STEPS = 5;
 
 /** Like `timer.after`, but the time passes in STEPS. */
-export function afterSteps(timer: Timer, delayMs: number, work: () => void): () => void {
+export function afterSteps(
+  timer: Timer,
+  delayMs: number,
+  work: () => void,
+  options?: TimerOptions,
+): () => void {
   let cancel: () => void;
   const wait = (steps: number) => {
-    cancel = timer.after(delayMs / STEPS, steps > 1 ? () => wait(steps - 1) : work);
+    cancel = timer.after(delayMs / STEPS, steps > 1 ? () => wait(steps - 1) : work, options);
   };
   wait(STEPS);
   return () => cancel();

@@ -197,7 +197,12 @@ export class OwnConnection implements RedisCommands {
       // A call that was queued or redirected has reached its connection late. That connection gets a full timeout too.
       const wasWrittenLate = call.writes > writesAtStart;
       if (wasWrittenLate) {
-        afterSteps(systemTimer, CALL_TIMEOUT_MS, () => this.#resetIfUnanswered(call, error));
+        afterSteps(
+          systemTimer,
+          CALL_TIMEOUT_MS,
+          () => this.#resetIfUnanswered(call, error),
+          BACKGROUND,
+        );
       } else {
         this.#resetIfUnanswered(call, error);
       }

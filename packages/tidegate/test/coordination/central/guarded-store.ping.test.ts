@@ -30,6 +30,15 @@ test("if a part of the store is unavailable, ping() calls the rest", async () =>
   assert.equal(store.calls.at(-1), "ping:");
 });
 
+test("ping() also calls the rest if only the failed part has had checks", async () => {
+  const { limiter, store, goDown } = createGuardedLimiter(undefined, { cluster: true });
+  await goDown("allow", "a");
+
+  await limiter.ping();
+
+  assert.equal(store.calls.at(-1), "ping:");
+});
+
 test("a hanging store has a second to answer, and concurrent pings share one call", async () => {
   const { limiter, store, timer } = createGuardedLimiter();
   await settled();
