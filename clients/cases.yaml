@@ -549,6 +549,45 @@ cases:
     - service: thaw
     - { check: { policy: many }, eventually: true, times: 10, expect: { source: local } }
 
+  the second endpoint decides every check while the first one hangs:
+    - open: { url: [counted, service] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: many }, times: 5 }
+    - service: hang
+    - { seen: {}, eventually: true, expect: { probe: true } }
+    - { check: { policy: many }, times: 20, expect: { source: local } }
+    - { seen: {}, expect: { call: null } }
+
+  no check waits for an endpoint whose circuit is open:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: many }, times: 5 }
+    - service: hang
+    - { seen: {}, eventually: true, expect: { probe: true } }
+    # On a starved machine, the probe may have been so late that one call replaces it.
+    - { ping: {}, expect: { error: /unavailable/ } }
+    - { check: { policy: many }, times: 20, expect: { source: fail-open } }
+    - { seen: {}, expect: { call: null } }
+
+  an idle client notices the recovery, so its next burst is limited:
+    - open: { url: [counted] }
+    - { ping: {}, expect: {} }
+    - service: cut
+    - { check: { policy: api }, times: 5, expect: { source: fail-open } }
+    - service: mend
+    - { seen: {}, eventually: true, expect: { probe: true } }
+    # The answer to the probe may still be on its way.
+    - { ping: {}, eventually: true, expect: {} }
+    - { burst: { policy: api, count: 100 }, expect: { allowed: 2 } }
+
+  a timeout resets the connection, so that the kernel stops sending the call:
+    - open: { url: [counted], timeoutMs: 200 }
+    - service: hang
+    - check: { policy: api }
+    - { seen: {}, eventually: true, expect: { reset: true } }
+
   each policy gives its own answer while the service is dead:
     - open: {}
     - { reserve: { policy: tokens, key: early, cost: { tokens: 1 } }, expect: { source: local } }

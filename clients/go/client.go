@@ -12,6 +12,7 @@ import (
 	"errors"
 	"log/slog"
 	"regexp"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,6 +80,9 @@ func New(options Options) (*Client, error) {
 	client.queues.byName = map[queueName]*queue{}
 	client.queues.byKey = map[[2]string][]*queue{}
 	client.open, client.close = context.WithCancel(context.Background())
+
+	// A client that is dropped without Close must not probe for ever.
+	runtime.AddCleanup(client, (*remote).stopProbes, client.remote)
 	return client, nil
 }
 

@@ -8,8 +8,8 @@ import (
 const closePoll = 10 * time.Millisecond
 
 // Close ends the jobs that wait with [ErrClosed], and waits for those in [Reservation.Run] until ctx ends. Then it
-// releases the permits of the rest, sends pending settlements a last time, and closes the idle connections. Call it
-// before the process ends.
+// releases the permits of the rest, sends pending settlements a last time, stops the probes of an outage, and closes
+// the idle connections. Call it before the process ends.
 func (c *Client) Close(ctx context.Context) {
 	c.close()
 	for c.hasJobs(ctx) {
@@ -20,6 +20,7 @@ func (c *Client) Close(ctx context.Context) {
 		_, _ = reservation.(*Reservation).Settle(Settlement{})
 	}
 	c.remote.pending.send(true)
+	c.remote.stopProbes()
 	c.remote.transport.CloseIdleConnections()
 }
 

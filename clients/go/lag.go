@@ -30,6 +30,9 @@ func (m *lagMeter) read(keep time.Duration) time.Duration {
 	return m.total + m.lateness()
 }
 
+// wasTooBusy returns whether this much lag explains a timeout after the given wait.
+func wasTooBusy(lag, wait time.Duration) bool { return lag > wait/3 }
+
 func (m *lagMeter) lateness() time.Duration { return max(0, time.Since(m.due)-timerSlack) }
 
 func (m *lagMeter) schedule() {

@@ -17,13 +17,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/sony/gobreaker/v2"
 )
 
 const (
 	maxInFlight   = 64
-	maxFailures   = 5
 	maxCallBytes  = 500_000
 	maxReplyBytes = 64 << 20
 )
@@ -40,14 +37,6 @@ type reply struct {
 	Catalog *catalog
 	Detail  string // of an error
 	from    *endpoint
-}
-
-// endpoint is one URL of the service, behind its circuit breaker.
-type endpoint struct {
-	url        string
-	breaker    *gobreaker.CircuitBreaker[reply]
-	last       atomic.Pointer[error] // the end of the last call; nil until the first has ended
-	answeredAt atomic.Pointer[time.Time]
 }
 
 type remote struct {
@@ -76,7 +65,7 @@ func newRemote(options Options) *remote {
 	// A Transport follows no redirect. This one uses no proxy, and only HTTP/1.1. It repeats a POST only if it has
 	// written none of it, unless there is an Idempotency-Key header: never add one.
 	r.transport = &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
+		DialContext:         dial,
 		TLSClientConfig:     options.TLS.Clone(),
 		TLSHandshakeTimeout: 10 * time.Second,
 		MaxIdleConnsPerHost: 2 * maxInFlight,
@@ -92,31 +81,16 @@ func newRemote(options Options) *remote {
 	return r
 }
 
-func (r *remote) newEndpoint(url string) *endpoint {
-	e := &endpoint{url: url}
-	e.answeredAt.Store(&time.Time{})
-	hasClosed := false // guarded by the breaker
-	e.breaker = gobreaker.NewCircuitBreaker[reply](gobreaker.Settings{
-		Timeout:    time.Second,
-		IsExcluded: func(err error) bool { return errors.Is(err, errOverload) },
-		ReadyToTrip: func(counts gobreaker.Counts) bool {
-			return counts.ConsecutiveFailures >= maxFailures || !hasClosed && counts.TotalSuccesses == 0
-		},
-		OnStateChange: func(_ string, from, to gobreaker.State) {
-			if from == gobreaker.StateClosed && errors.Is(*e.last.Load(), errRejected) && r.catalog.Load() == nil {
-				r.Logger.Warn("The Tidegate service rejects the client. Unless another endpoint answers, every call "+
-					"fails. Check the client's Token or certificate.", "url", url, "error", *e.last.Load())
-			} else if from == gobreaker.StateClosed {
-				r.Logger.Warn("The Tidegate service is unavailable. Unless another endpoint answers, limits are not "+
-					"enforced as configured. Check that it is running, and check the client's URLs, Token and Timeout.",
-					"url", url, "error", *e.last.Load())
-			} else if to == gobreaker.StateClosed {
-				hasClosed = true
-				r.Logger.Info("The Tidegate service is available again.", "url", url)
-			}
-		},
-	})
-	return e
+// dial opens a connection that ends with a reset. After an ordinary close, the kernel would go on sending a call that
+// has timed out, and the service could carry it out long after newer calls.
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: 10 * time.Second}
+	connection, err := dialer.DialContext(ctx, network, address)
+	if tcp, ok := connection.(*net.TCPConn); ok {
+		// The connection is usable even if this fails.
+		_ = tcp.SetLinger(0)
+	}
+	return connection, err
 }
 
 // warn logs a message once a minute at most.
@@ -219,9 +193,8 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 	if time.Now().After(giveUpAt) {
 		return reply{}, errOverload
 	}
-	version, _ := text(cmp.Or(r.catalog.Load(), &catalog{}).Version).MarshalJSON()
-	body := fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
-		r.Timeout.Milliseconds(), version, bytes.Join(calls, []byte(",")))
+
+	body := r.encodeBatch(calls)
 	longest := max(r.Timeout, time.Second)
 	// The meter comes first: in a flood, the wait for its mutex is long, and would count as the service's time.
 	lag, lagAt := r.lag.read(longest), time.Now()
@@ -229,15 +202,17 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 	wasAnsweredInBurst := func(e *endpoint) bool {
 		return r.crowdedAt.Load().After(queuedAt) && e.answeredAt.Load().After(queuedAt)
 	}
+
 	for _, e := range endpoints {
 		// Neither a flood that has made the service fail, nor the rest of a batch in a stall, may pass.
 		if (isBusy || time.Since(started) >= r.Timeout) && isBehindFailure && wasAnsweredInBurst(e) {
 			return reply{}, errOverload
 		}
-		state := e.breaker.State()
-		if state == gobreaker.StateOpen {
+		if !r.admit(e) {
 			continue
 		}
+		isProbe := e.circuit.isOpen()
+
 		deadline := started.Add(r.Timeout)
 		if e.last.Load() == nil {
 			deadline = started.Add(longest)
@@ -245,6 +220,7 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 		if time.Now().After(deadline) && r.failedAt.Load().After(started) {
 			break
 		}
+
 		wasMoved := false
 		// A late call gets more time once if this process was too busy. In a burst, it gets more for as long as that
 		// lasts, or other calls are answered.
@@ -252,7 +228,7 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 			before, span, isInBurst := lag, time.Since(lagAt), r.crowdedAt.Load().After(queuedAt)
 			lag, lagAt = r.lag.read(longest), time.Now()
 			more := r.Timeout - time.Since(*e.answeredAt.Load())
-			if lag-before > span/3 {
+			if wasTooBusy(lag-before, span) {
 				more = r.Timeout
 			} else if more <= 0 || !isInBurst {
 				return 0, context.DeadlineExceeded
@@ -263,32 +239,42 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 			wasMoved = true
 			return more, nil
 		}
-		wasSent := false
-		result, err := e.breaker.Execute(func() (reply, error) {
-			ctx, stop := withMovingDeadline(deadline, moreTime)
-			defer stop()
-			result, err := r.post(ctx, e, body, len(calls))
-			if err != nil && (context.Cause(ctx) == errOverload || ctx.Err() != nil && isBusy && wasAnsweredInBurst(e)) {
-				if context.Cause(ctx) != errOverload {
-					r.failedAt.Store(new(time.Now()))
-				}
-				return result, errOverload
-			}
-			e.last.Store(&err)
-			if err != nil && state == gobreaker.StateClosed {
-				r.failedAt.Store(new(time.Now()))
-			}
-			wasSent = !errors.Is(err, errNotSent) && !errors.Is(err, errRejected)
-			return result, err
-		})
-		if err == nil || errors.Is(err, errOverload) {
-			return result, err
+
+		sentAt := time.Now()
+		ctx, stop := withMovingDeadline(deadline, moreTime)
+		result, err := r.post(ctx, e, body, len(calls))
+		timeoutCause := context.Cause(ctx)
+		stop()
+
+		// Overload is no failure of the endpoint, so the circuit does not count it.
+		if err != nil && timeoutCause == errOverload {
+			return reply{}, errOverload
 		}
+		if err != nil && timeoutCause != nil && isBusy && wasAnsweredInBurst(e) {
+			r.failedAt.Store(new(time.Now()))
+			return reply{}, errOverload
+		}
+
+		if err != nil && !isProbe {
+			r.failedAt.Store(new(time.Now()))
+		}
+		r.recordResult(e, sentAt, err)
+		if err == nil {
+			return result, nil
+		}
+
+		wasSent := !errors.Is(err, errNotSent) && !errors.Is(err, errRejected)
 		if wasSent && len(calls) > 0 {
 			break
 		}
 	}
 	return reply{}, r.outage()
+}
+
+func (r *remote) encodeBatch(calls [][]byte) []byte {
+	version, _ := text(cmp.Or(r.catalog.Load(), &catalog{}).Version).MarshalJSON()
+	return fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
+		r.Timeout.Milliseconds(), version, bytes.Join(calls, []byte(",")))
 }
 
 func (r *remote) outage() error {

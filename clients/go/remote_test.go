@@ -23,7 +23,7 @@ func silentClient(t *testing.T) *Client {
 		<-t.Context().Done()
 		return nil, io.EOF
 	}
-	client.remote.endpoints[0].breaker.Execute(func() (reply, error) { return reply{}, nil })
+	client.remote.endpoints[0].circuit.succeeded()
 	return client
 }
 

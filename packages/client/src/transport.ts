@@ -50,10 +50,20 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
   const name = url.startsWith("https:") ? "https" : "http";
   const http = globalThis.process.getBuiltinModule(name);
   const agent = new http.Agent(AGENT);
+  // Node can reset neither a TLS connection nor a Unix socket.
+  const canReset = name === "http" && options.socketPath === undefined;
+
   return {
     post: (body, signal) =>
       new Promise((resolve, reject) => {
-        const request = http.request(url, { ...options, method: "POST", agent, signal });
+        signal.throwIfAborted();
+        const request = http.request(url, { ...options, method: "POST", agent });
+        signal.addEventListener("abort", () => {
+          // After an ordinary close, the kernel would go on sending the batch, and it could run after newer calls.
+          if (canReset && request.socket?.readyState === "open") request.socket.resetAndDestroy();
+          request.destroy(signal.reason);
+        });
+
         request.on("response", (response) => {
           let text = "";
           response.setEncoding("utf8").on("data", (part) => {

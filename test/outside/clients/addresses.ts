@@ -18,6 +18,11 @@ import { startProxies } from "./proxies.ts";
 
 export const TLS_FILES = `${ROOT}test/fixtures/tls/`;
 
+interface ProxyEvent {
+  readonly path: string;
+  readonly kind: "call" | "probe" | "reset";
+}
+
 /** @param settings of the service, as in its file. */
 export async function startAddresses(settings: { policies: object; access: object }) {
   const yaml = JSON.stringify(settings);
@@ -47,6 +52,7 @@ export async function startAddresses(settings: { policies: object; access: objec
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
     disconnect: () => (proxy.isConnected = false),
     cut: () => (proxy.isCut = true),
+    hang: () => Object.assign(proxy, { isCut: false, isHung: true }),
     mend: () => (proxy.isCut = false),
   };
   return {
@@ -80,18 +86,37 @@ async function startSecure(policies: object) {
 }
 
 function createObstacles(service: string) {
-  /** The state of the address `counted`. Without `isConnected`, it loses the answers; with `isCut`, the calls. */
-  const proxy = { isConnected: true, isCut: false, bodies: [] as string[] };
+  /**
+   * The state of the address `counted`. Without `isConnected`, it loses the answers. With `isCut` it drops each call
+   * and its connection, and with `isHung` it keeps the connection and stays silent.
+   */
+  const proxy = {
+    isConnected: true,
+    isCut: false,
+    isHung: false,
+    bodies: [] as string[],
+    events: [] as ProxyEvent[],
+  };
   const forward =
     (isLossy: boolean): RequestListener =>
     async (request, response) => {
       try {
         const body = await text(request);
         proxy.bodies.push(body);
+        const path = request.url ?? "";
+        proxy.events.push({ path, kind: body.includes('"calls":[]') ? "probe" : "call" });
+
         if (proxy.isCut) return void response.destroy();
+        if (proxy.isHung) {
+          request.socket.on("error", (error: NodeJS.ErrnoException) => {
+            if (error.code === "ECONNRESET") proxy.events.push({ path, kind: "reset" });
+          });
+          return;
+        }
+
         const { authorization = "" } = request.headers;
         const headers = { authorization, "content-type": "application/json" };
-        const answer = await fetch(service + request.url, { method: "POST", headers, body });
+        const answer = await fetch(`${service}/v1/batch`, { method: "POST", headers, body });
         if (isLossy || !proxy.isConnected) response.destroy();
         else response.writeHead(answer.status).end(await answer.text());
       } catch {

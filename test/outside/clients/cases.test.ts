@@ -1,7 +1,7 @@
 // Runs clients/cases.yaml with every client. All clients take each step together, so the service fails only once.
 
 import assert from "node:assert/strict";
-import { hash } from "node:crypto";
+import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
@@ -25,6 +25,8 @@ interface Run {
   /** The default key: the name of the case. */
   readonly key: string;
   readonly startedMs: number;
+  /** Its own path at the address `counted`. A probe has no policy that would show its sender. */
+  readonly path: string;
   port?: number;
   failure?: Error;
 }
@@ -53,11 +55,13 @@ after(() => addresses.close());
 
 for (const [name, steps] of Object.entries(table.cases)) {
   test(name, async (t) => {
-    Object.assign(addresses.proxy, { isConnected: true, isCut: false, bodies: [] });
+    Object.assign(addresses.proxy, { isConnected: true, isCut: false, isHung: false, bodies: [] });
     const startedMs = performance.now();
-    const runs = drivers.map((driver): Run => ({ driver, key: name, startedMs }));
+    const runs = drivers.map(
+      (driver): Run => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
+    );
     for (const step of steps) {
-      if (typeof step.service === "string") await addresses.actions[step.service]!();
+      if (typeof step.service === "string") await changeService(step.service);
       // The bursts of the others could keep the service from answering a client at all, which is an outage.
       else if (step.burst) for (const run of runs) await (run.failure ?? attempt(run, step));
       else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
@@ -65,6 +69,11 @@ for (const [name, steps] of Object.entries(table.cases)) {
     for (const { driver, failure } of runs)
       await t.test(driver.name, () => assert.ifError(failure));
   });
+}
+
+async function changeService(action: string): Promise<void> {
+  addresses.proxy.events = [];
+  await addresses.actions[action]!();
 }
 
 async function attempt(run: Run, step: Step): Promise<void> {
@@ -84,7 +93,7 @@ async function attempt(run: Run, step: Step): Promise<void> {
 async function take(run: Run, step: Step): Promise<Fields> {
   const { driver } = run;
   const [name, given] = Object.entries(step)[0] as [string, Fields];
-  if (name === "open") return driver.ask(name, optionsOf(given));
+  if (name === "open") return driver.ask(name, optionsOf(run, given));
   if (name === "get") return request(run, given);
   if (name === "keys") {
     for (const [forwardedFor, key] of Object.entries(given))
@@ -97,6 +106,10 @@ async function take(run: Run, step: Step): Promise<Fields> {
     const max = Number(given.atMost) + Number(given.plusEachSecond) * seconds;
     assert.ok(length > 1 && length <= max, `${length} calls were sent`);
     return {};
+  }
+  if (name === "seen") {
+    const own = addresses.proxy.events.filter(({ path }) => path.startsWith(run.path));
+    return Object.fromEntries(own.map(({ kind }) => [kind, true]));
   }
   if (name === "sent") {
     const own = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
@@ -124,9 +137,14 @@ async function take(run: Run, step: Step): Promise<Fields> {
 }
 
 /** By default a client calls the service, has all permissions, and has time for a busy machine. */
-function optionsOf({ url = ["service"], token = "all-permissions", ...rest }: Fields): Fields {
+function optionsOf(
+  run: Run,
+  { url = ["service"], token = "all-permissions", ...rest }: Fields,
+): Fields {
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
-  const urls = (url as string[]).map((name) => addresses.urls[name]);
+  const urls = (url as string[]).map(
+    (name) => addresses.urls[name] + (name === "counted" ? run.path : ""),
+  );
   return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };
 }
 

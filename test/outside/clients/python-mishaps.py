@@ -123,7 +123,7 @@ class Mishaps(unittest.TestCase):
 
         def collect():
             next(chunks := stream())
-            with client._own.queues._lock, client._own.remote._lock:
+            with client._own.queues._lock, client._own.remote._endpoints[0].circuit._lock:
                 del chunks
 
         (thread := threading.Thread(target=collect, daemon=True)).start()

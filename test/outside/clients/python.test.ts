@@ -62,6 +62,9 @@ describe("the Python client", { concurrency: 2 }, () => {
   test("keeps its reservations right if a call is interrupted or wrong", () =>
     run("test/outside/clients", "python-mishaps.py"));
 
+  test("probes in the background, as long as the client and its process run", () =>
+    run("test/outside/clients", "python-probes.py"));
+
   test("keeps limits apart in a full fallback", () =>
     run("test/outside/clients", "python-fallback.py"));
 

@@ -3,6 +3,7 @@
 import io
 import socket
 import ssl
+import struct
 import threading
 import time
 from collections import deque
@@ -51,6 +52,7 @@ class Connections:
             earliest = time.monotonic() + least
             status, body, will_close = read_response(sock, lambda: max(end(), earliest))
         except BaseException:
+            reset_on_close(sock)
             connection.close()
             raise
         if will_close:
@@ -118,6 +120,14 @@ class Connections:
         except Exception as error:
             opened.add_done_callback(lambda late: None if late.exception() else self._keep(late.result()))
             raise NotSentError(str(error) or "no connection within the timeout") from error
+
+
+def reset_on_close(sock: socket.socket) -> None:
+    """Otherwise the kernel goes on sending an abandoned call, and the service may run it long after newer calls."""
+    linger_for_no_time = struct.pack("ii", 1, 0)
+    # Some systems reject the option if the connection is already broken.
+    with suppress(OSError):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger_for_no_time)
 
 
 def read_response(sock: socket.socket, end: Deadline) -> tuple[int, bytes, bool]:

@@ -3,8 +3,9 @@
 import json
 import logging
 import threading
+import weakref
+from collections.abc import Callable
 from contextlib import nullcontext
-from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPException
 from ssl import SSLContext
@@ -12,11 +13,12 @@ from time import monotonic
 
 from ._busy_keys import BusyKeys, name_of
 from ._call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, OVERLOADED, CallQueue, OverloadError
+from ._circuit import Circuit
 from ._connections import Connections, Deadline, NotSentError
 from ._decision import Json, TidegateError, UnavailableError
 
 MAX_BYTES = 500_000
-MAX_FAILURES = 5
+CALL_FAILURES = (NotSentError, HTTPException, OSError, ValueError)
 BATCH = '{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}'
 UNAVAILABLE = (
     "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
@@ -56,48 +58,51 @@ def require_result(answer: Json) -> Json:
     return answer
 
 
-@dataclass
 class Endpoint:
     """One endpoint behind its circuit breaker."""
 
-    url: str
-    connections: Connections
-    is_new: bool = True
-    failures: int = 0
-    probe_at: float = 0
-    answered_at: float = 0
-    reason: str = ""
+    def __init__(self, url: str, connections: Connections, timeout: float, probe: Callable[["Endpoint"], None]) -> None:
+        self.url = url
+        self.connections = connections
+        self.is_new = True
+        self.answered_at = 0.0
+        self.last_failure: str | None = None
 
-    def may_send(self) -> bool:
-        if self.failures < MAX_FAILURES:
-            return True
-        if monotonic() < self.probe_at:
-            return False
-        self.probe_at = monotonic() + 1
-        return True
+        # The probing thread has only weak references, so a client that is dropped without close() is still collected.
+        weak_self, weak_probe = weakref.ref(self), weakref.WeakMethod(probe)
+
+        def probe_if_alive() -> None:
+            endpoint, send_probe = weak_self(), weak_probe()
+            if endpoint and send_probe:
+                send_probe(endpoint)
+
+        self.circuit = Circuit(timeout, probe_if_alive)
+        weakref.finalize(self, self.circuit.stop)
 
     def succeeded(self) -> None:
-        failures, self.failures, self.is_new = self.failures, 0, False
+        self.is_new = False
         self.answered_at = monotonic()
-        if failures >= MAX_FAILURES:
+        self.last_failure = None
+
+        has_closed = self.circuit.succeeded()
+        if has_closed:
             log.info("The Tidegate service at %s is available again.", self.url)
 
     def failed(self, reason: str) -> bool:
-        """Returns whether this opens the circuit."""
-        self.failures += MAX_FAILURES if self.is_new else 1
-        self.is_new, self.reason = False, reason
-        if self.failures == MAX_FAILURES:
-            self.probe_at = monotonic() + 1
-        return self.failures == MAX_FAILURES
+        """Returns whether this opens the circuit. If its very first call fails, the endpoint is probably wrong."""
+        was_new = self.is_new
+        self.is_new = False
+        self.last_failure = reason
+        return self.circuit.failed(opens_at_once=was_new)
 
 
 class Remote:
     def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
         self.catalog: Json | None = None
         headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._endpoints = [Endpoint(url, Connections(url, headers, ssl)) for url in (one.rstrip("/") for one in urls)]
+        urls = [url.rstrip("/") for url in urls]
+        self._endpoints = [Endpoint(url, Connections(url, headers, ssl), timeout, self._probe) for url in urls]
         self._quiet_queue, self._busy_queue, self._busy_keys = CallQueue(), CallQueue(), BusyKeys()
-        self._lock = threading.RLock()
         self._timeout = timeout
         self._answered_at = self._failed_at = self._crowded_at = 0.0
         self._rejection = ""
@@ -117,8 +122,7 @@ class Remote:
     ) -> tuple[str, list[Json]]:
         """`first` is for a settlement or an extension: the endpoint that granted the reservation."""
         started = vars(queued).pop("since", None) or monotonic()
-        version = to_json(self.catalog["version"] if self.catalog else "")
-        data = BATCH % (round(self._timeout * 1000), version, ",".join(calls))
+        data = self._encode_batch(calls)
         queue = self._busy_queue if is_busy else self._quiet_queue
         give_up_at = started + max(MAX_MIDDLEWARE_SECONDS if method == "guard" else MAX_QUEUE_SECONDS, self._timeout)
         # A settlement does not wait, because a flood would then keep permits from returning.
@@ -135,21 +139,21 @@ class Remote:
                 # Neither a flood that has made the service fail, nor the rest of a batch in a stall, may pass.
                 if (is_busy or is_stalled) and is_behind_failure and self._is_in_burst(endpoint, started):
                     raise OverloadError(OVERLOADED)
-                with self._lock:
-                    if not endpoint.may_send():
-                        continue
+                if not self._admit(endpoint):
+                    continue
                 end = silent_since + max(self._timeout, 1 if endpoint.is_new else 0)
                 if end <= monotonic() and self._failed_at > silent_since:
                     break
                 try:
                     deadline = partial(self._move_deadline, endpoint, end, started, give_up_at)
                     answers = self._post(endpoint, data, len(calls), deadline)
-                except (NotSentError, HTTPException, OSError, ValueError) as error:
+                except CALL_FAILURES as error:
                     if isinstance(error.__cause__ or error, TimeoutError) and self._is_in_burst(endpoint, started):
                         if is_silent := monotonic() >= endpoint.answered_at + self._timeout:
                             self._failed_at = monotonic()
                         if is_busy or not is_silent:
                             raise OverloadError(OVERLOADED) from None
+                    self._failed_at = monotonic()
                     self._fail(endpoint, error)
                     if calls and not isinstance(error, NotSentError):
                         break
@@ -160,12 +164,38 @@ class Remote:
         # Without policies, the fallback would allow everybody for ever.
         if self._rejection and self.catalog is None:
             raise TidegateError(self._rejection)
-        reasons = "; ".join(f"{one.url}: {one.reason}" for one in self._endpoints if one.failures)
+        reasons = "; ".join(f"{one.url}: {one.last_failure}" for one in self._endpoints if one.last_failure)
         raise UnavailableError(f"the service is unavailable ({reasons})")
 
     def close(self) -> None:
         for endpoint in self._endpoints:
+            endpoint.circuit.stop()
             endpoint.connections.close()
+
+    def _encode_batch(self, calls: list[str]) -> str:
+        version = to_json(self.catalog["version"] if self.catalog else "")
+        return BATCH % (round(self._timeout * 1000), version, ",".join(calls))
+
+    def _admit(self, endpoint: Endpoint) -> bool:
+        """Returns whether a call may go to the endpoint now."""
+        if not endpoint.circuit.is_open:
+            return True
+
+        # A call is never risked as a probe if another endpoint can decide it.
+        if any(not other.circuit.is_open for other in self._endpoints if other is not endpoint):
+            return False
+        return endpoint.circuit.claim_overdue_probe()
+
+    def _probe(self, endpoint: Endpoint) -> None:
+        """Sends an empty batch. Like any answer, its answer closes the circuit and brings the policies."""
+        end = monotonic() + self._timeout
+        try:
+            self._post(endpoint, self._encode_batch([]), 0, lambda: end)
+        except CALL_FAILURES as error:
+            self._fail(endpoint, error)
+        else:
+            endpoint.succeeded()
+            self._answered_at = monotonic()
 
     def _is_failing(self) -> bool:
         return self._failed_at > self._answered_at
@@ -181,11 +211,10 @@ class Remote:
         return max(end, min(endpoint.answered_at, give_up_at) + self._timeout)
 
     def _fail(self, endpoint: Endpoint, error: Exception) -> None:
-        self._failed_at = monotonic()
         if is_mistake := isinstance(error, RejectedError) and self.catalog is None:
             self._rejection = REJECTED % (endpoint.url, error)
-        with self._lock:
-            has_opened = endpoint.failed(str(error))
+
+        has_opened = endpoint.failed(str(error))
         if has_opened:
             log.warning(REJECTED if is_mistake else UNAVAILABLE, endpoint.url, error)
 

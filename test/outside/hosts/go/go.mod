@@ -11,7 +11,4 @@ require (
 	tidegate v0.0.0-00010101000000-000000000000
 )
 
-require (
-	github.com/felixge/httpsnoop v1.1.0 // indirect
-	github.com/sony/gobreaker/v2 v2.4.0 // indirect
-)
+require github.com/felixge/httpsnoop v1.1.0 // indirect

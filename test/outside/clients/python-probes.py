@@ -1,0 +1,130 @@
+"""The life of the thread that probes an open circuit in clients/python. python.test.ts starts the service."""
+
+import gc
+import os
+import subprocess
+import sys
+import textwrap
+import threading
+import time
+import unittest
+from unittest import mock
+
+from tidegate_client import Client, TidegateError, _circuit
+
+URL = os.environ["URL"]
+DEAD_URL = "http://127.0.0.1:1"
+_circuit.PROBE_PAUSE_SECONDS = 0.01
+# Only a test's own clock makes a probe overdue, however busy the machine is.
+_circuit.MAX_LATENESS_SECONDS = 600
+
+
+def open_circuit(client):
+    """Fails the first call of a client, and returns the thread that probes."""
+    earlier = set(threading.enumerate())
+    with mock.patch.object(client._own.remote._endpoints[0].connections, "post", fail):
+        assert client.check("api", "probes").source == "fail-open"
+        (thread,) = (thread for thread in set(threading.enumerate()) - earlier if thread.name == "tidegate-probe")
+    return thread
+
+
+def fail(*_):
+    raise OSError("cut")
+
+
+def eventually(condition):
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end, "the condition never held"
+        gc.collect()
+        time.sleep(0.01)
+
+
+def a_day_later():
+    return mock.patch("time.time", return_value=time.time() + 86_400)
+
+
+def run(program):
+    subprocess.run([sys.executable, "-c", textwrap.dedent(program), URL, DEAD_URL], check=True, timeout=60)
+
+
+class Probes(unittest.TestCase):
+    def test_an_answer_ends_the_probes_and_brings_the_policies(self):
+        client = Client(URL, timeout=20)
+        thread = open_circuit(client)
+        eventually(lambda: not thread.is_alive())
+        self.assertIsNotNone(client._own.remote.catalog)
+
+    def test_a_probe_finds_a_wrong_token(self):
+        client = Client(DEAD_URL, timeout=20)
+        open_circuit(client)
+        client._own.remote._endpoints[0].connections.post = lambda *_: (401, b"")
+        eventually(lambda: client._own.remote._rejection)
+        self.assertRaisesRegex(TidegateError, "rejects the client", client.check, "api", "probes")
+
+    def test_close_ends_the_probes(self):
+        client = Client(DEAD_URL)
+        thread = open_circuit(client)
+        client.close()
+        eventually(lambda: not thread.is_alive())
+
+    def test_dropping_the_client_ends_the_probes(self):
+        thread = open_circuit(Client(DEAD_URL))
+        eventually(lambda: not thread.is_alive())
+
+    @mock.patch.object(_circuit, "PROBE_PAUSE_SECONDS", 600)
+    def test_the_first_call_after_a_freeze_is_decided_by_the_service(self):
+        client = Client(URL, timeout=20)
+        open_circuit(client)
+        self.assertEqual(client.check("api", "probes").source, "fail-open")
+
+        with a_day_later():
+            # The thread wakes first.
+            client._own.remote._endpoints[0].circuit._expect_progress_within(20)
+            self.assertEqual(client.check("api", "probes").source, "local")
+
+    def test_a_call_after_a_freeze_prefers_a_healthy_endpoint(self):
+        client = Client([DEAD_URL, URL], timeout=20)
+        open_circuit(client)
+        client._own.remote._endpoints[0].connections.post = fail
+        with a_day_later():
+            self.assertEqual(client.check("api", "probes").source, "local")
+
+    def test_a_script_exits_during_an_outage(self):
+        run("""
+            import sys, tidegate_client
+            client = tidegate_client.Client(sys.argv[2])
+            assert client.check("api", "probes").source == "fail-open"
+        """)
+
+    def test_after_a_fork_under_gevent_only_the_parent_goes_on_probing(self):
+        run("""
+            from gevent import monkey
+            monkey.patch_all()
+            import os, sys, time, tidegate_client
+
+            tidegate_client._circuit.PROBE_PAUSE_SECONDS = 0.01
+            client = tidegate_client.Client(sys.argv[1], timeout=20)
+            senders = []
+
+            def fail(*_):
+                senders.append(os.getpid())
+                raise OSError("cut")
+
+            client._own.remote._post = fail
+            client.check("api", "probes")
+            if os.fork() == 0:
+                # Timers fire in order, so the inherited greenlet has its turn before this ends.
+                time.sleep(0.05)
+                assert os.getpid() not in senders
+                assert client.check("api", "probes").source == "local"
+                os._exit(0)
+            assert os.waitpid(-1, 0)[1] == 0
+
+            del client._own.remote._post
+            while client._own.remote.catalog is None:
+                time.sleep(0.01)
+        """)
+
+
+unittest.main()
