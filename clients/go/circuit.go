@@ -115,7 +115,7 @@ func (c *circuit) continueProbing(nextStep time.Duration) bool {
 		return false
 	}
 
-	// After a freeze, the timer may fire before the request arrives. The request must still see the delay.
+	// An overdue probe stays overdue. After a freeze, this may run just before the call that should replace it.
 	if wallClock().Before(c.overdueAt) {
 		c.overdueAt = wallClock().Add(nextStep + maxProbeLateness)
 	}

@@ -116,3 +116,25 @@ func TestACallAfterAFreezePrefersAHealthyEndpoint(t *testing.T) {
 		expect(t, "0", network.calls.Load())
 	})
 }
+
+func TestCallsFromAPastOutageDoNotOpenTheCircuitAgain(t *testing.T) {
+	breaker := &circuit{probe: func() {}}
+	defer breaker.stop()
+	duringOutage := time.Now().Add(-time.Second)
+	breaker.failed(duringOutage)
+	breaker.succeeded()
+
+	for range maxFailures {
+		breaker.failed(duringOutage)
+	}
+	if breaker.isOpen() {
+		t.Fatal("old calls have opened the circuit")
+	}
+
+	for range maxFailures {
+		breaker.failed(time.Now())
+	}
+	if !breaker.isOpen() {
+		t.Fatal("new failures have not opened the circuit")
+	}
+}

@@ -11,7 +11,7 @@ import (
 type endpoint struct {
 	url        string
 	circuit    circuit
-	last       atomic.Pointer[error] // the end of the last call; nil until the first has ended
+	last       atomic.Pointer[error] // the result of the last call or probe; nil before the first
 	answeredAt atomic.Pointer[time.Time]
 }
 

@@ -64,7 +64,7 @@ groups:
           dashboard_url: >-
             /#/policy?name={{ $labels.policy }}&at={{ query "time()" | first | value | printf "%.0f" }}
 
-      # A node sends no ping while its circuit is open, and its circuit stays closed while it has no requests. So the
+      # A node may skip pings while its circuit is open, and its circuit stays closed while it has no requests. So the
       # second part finds both, and the first part finds one lost shard of a Redis Cluster.
       - alert: TidegateStoreDown
         expr: |

@@ -62,6 +62,21 @@ class Probes(unittest.TestCase):
         eventually(lambda: client._own.remote._rejection)
         self.assertRaisesRegex(TidegateError, "rejects the client", client.check, "api", "probes")
 
+    def test_calls_from_a_past_outage_do_not_open_the_circuit_again(self):
+        circuit = _circuit.Circuit(20, lambda: None)
+        self.addCleanup(circuit.stop)
+        during_outage = time.monotonic() - 1
+        circuit.failed(during_outage, opens_at_once=True)
+        circuit.succeeded()
+
+        for _ in range(_circuit.MAX_FAILURES):
+            circuit.failed(during_outage, opens_at_once=False)
+        self.assertFalse(circuit.is_open)
+
+        for _ in range(_circuit.MAX_FAILURES):
+            circuit.failed(time.monotonic(), opens_at_once=False)
+        self.assertTrue(circuit.is_open)
+
     def test_close_ends_the_probes(self):
         client = Client(DEAD_URL)
         thread = open_circuit(client)

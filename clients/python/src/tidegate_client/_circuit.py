@@ -20,6 +20,7 @@ class Circuit:
         self._pid = os.getpid()
         self._lock = threading.RLock()
         self._failures = 0
+        self._recovered_at = float("-inf")
         self._is_stopped = False
         # Each outage has its own thread, and its own event to end it.
         self._probes_ended = threading.Event()
@@ -36,13 +37,16 @@ class Circuit:
             was_open = self.is_open
             self._failures = 0
             if was_open:
+                self._recovered_at = time.monotonic()
                 self._probes_ended.set()
             return was_open
 
-    def failed(self, *, opens_at_once: bool) -> bool:
-        """Returns whether this opens the circuit."""
+    def failed(self, sent_at: float, *, opens_at_once: bool) -> bool:
+        """Returns whether this opens the circuit. `sent_at` is a reading of the monotonic clock."""
         with self._lock:
-            if self.is_open:
+            # With a long timeout, the calls of an outage may still be failing after it has ended.
+            is_outdated = sent_at < self._recovered_at
+            if is_outdated or self.is_open:
                 return False
 
             self._failures += MAX_FAILURES if opens_at_once else 1
@@ -85,6 +89,6 @@ class Circuit:
 
     def _expect_progress_within(self, seconds: float) -> None:
         with self._lock:
-            # After a freeze, this thread may wake before the request does. The request must still see the delay.
+            # An overdue probe stays overdue. After a freeze, this may run just before the call that should replace it.
             if time.time() < self._overdue_at:
                 self._overdue_at = time.time() + seconds + MAX_LATENESS_SECONDS

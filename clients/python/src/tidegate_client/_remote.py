@@ -88,12 +88,12 @@ class Endpoint:
         if has_closed:
             log.info("The Tidegate service at %s is available again.", self.url)
 
-    def failed(self, reason: str) -> bool:
+    def failed(self, reason: str, sent_at: float) -> bool:
         """Returns whether this opens the circuit. If its very first call fails, the endpoint is probably wrong."""
         was_new = self.is_new
         self.is_new = False
         self.last_failure = reason
-        return self.circuit.failed(opens_at_once=was_new)
+        return self.circuit.failed(sent_at, opens_at_once=was_new)
 
 
 class Remote:
@@ -144,6 +144,7 @@ class Remote:
                 end = silent_since + max(self._timeout, 1 if endpoint.is_new else 0)
                 if end <= monotonic() and self._failed_at > silent_since:
                     break
+                sent_at = monotonic()
                 try:
                     deadline = partial(self._move_deadline, endpoint, end, started, give_up_at)
                     answers = self._post(endpoint, data, len(calls), deadline)
@@ -154,7 +155,7 @@ class Remote:
                         if is_busy or not is_silent:
                             raise OverloadError(OVERLOADED) from None
                     self._failed_at = monotonic()
-                    self._fail(endpoint, error)
+                    self._fail(endpoint, error, sent_at)
                     if calls and not isinstance(error, NotSentError):
                         break
                 else:
@@ -188,11 +189,11 @@ class Remote:
 
     def _probe(self, endpoint: Endpoint) -> None:
         """Sends an empty batch. Like any answer, its answer closes the circuit and brings the policies."""
-        end = monotonic() + self._timeout
+        sent_at = monotonic()
         try:
-            self._post(endpoint, self._encode_batch([]), 0, lambda: end)
+            self._post(endpoint, self._encode_batch([]), 0, lambda: sent_at + self._timeout)
         except CALL_FAILURES as error:
-            self._fail(endpoint, error)
+            self._fail(endpoint, error, sent_at)
         else:
             endpoint.succeeded()
             self._answered_at = monotonic()
@@ -210,11 +211,11 @@ class Remote:
             return end
         return max(end, min(endpoint.answered_at, give_up_at) + self._timeout)
 
-    def _fail(self, endpoint: Endpoint, error: Exception) -> None:
+    def _fail(self, endpoint: Endpoint, error: Exception, sent_at: float) -> None:
         if is_mistake := isinstance(error, RejectedError) and self.catalog is None:
             self._rejection = REJECTED % (endpoint.url, error)
 
-        has_opened = endpoint.failed(str(error))
+        has_opened = endpoint.failed(str(error), sent_at)
         if has_opened:
             log.warning(REJECTED if is_mistake else UNAVAILABLE, endpoint.url, error)
 

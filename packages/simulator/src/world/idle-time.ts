@@ -8,7 +8,7 @@ import type { VirtualTime } from "./virtual-time.ts";
 
 /** Rounds of gossip that run before and after a gap. */
 const ROUNDS = 5;
-/** The same for nodes that count each other in the store. After a gap, they need four announcements for that. */
+/** The same for nodes that count each other in the store. After a gap, they need a fresh answer for that. */
 const COUNTING_US = 5_000_000;
 /** No time is skipped this close to a fault, because the nodes recover and the checks measure. */
 const FAULT_MARGIN_US = 120_000_000;

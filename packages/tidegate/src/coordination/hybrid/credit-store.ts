@@ -7,7 +7,7 @@ import { isPlainTake, nameOfKey, nameOfPart, partsOf } from "../../ports/parts.t
 import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { uncountedOutcome } from "../central/failure-answers.ts";
-import type { AddDebt } from "../central/guarded-store.ts";
+import type { TryAddDebt } from "../central/guarded-store.ts";
 import type { CreditAccount } from "./credit-account.ts";
 import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";
 import { LostSavings } from "./lost-savings.ts";
@@ -56,14 +56,14 @@ export class CreditStore implements PolicyStore {
     if (this.#hasCredit(part.policy)) return this.checkNow(part) ?? this.#checkLater(part);
     // The key may have a debt under another plan.
     this.#accounts.payNow(part);
-    return store.checkOrCharge(part, this.#addDebt);
+    return store.checkOrCharge(part, this.#tryAddDebt);
   }
 
   /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
   async #checkLater(part: Part): Promise<Decision> {
     const { store, clock } = this.#options;
     const paid = this.#accounts.payNow(part, { wantsCredit: true });
-    const [decision] = await Promise.all([store.checkOrCharge(part, this.#addDebt), paid]);
+    const [decision] = await Promise.all([store.checkOrCharge(part, this.#tryAddDebt), paid]);
     this.#accounts.open(part)?.observe(part, decision, clock.steady());
     return decision.allowed ? decision : (this.checkNow(part) ?? decision);
   }
@@ -117,7 +117,7 @@ export class CreditStore implements PolicyStore {
    * A store that works off a backlog answers announcements late, so the nodes give no credit and the fallback decides.
    * A charge for each of those requests would keep the backlog from ending. So they become debts, as if on credit.
    */
-  readonly #addDebt: AddDebt = (part) => {
+  readonly #tryAddDebt: TryAddDebt = (part) => {
     const { store, clock } = this.#options;
     const now = clock.steady();
     if (!this.#hasCredit(part.policy) || store.hasCountedNodes(part.policy, now)) return false;
@@ -175,7 +175,7 @@ export class CreditStore implements PolicyStore {
     const { store, clock } = this.#options;
     const wantsCredit = !take.record && !take.permit;
     const paid = take.parts.map((part) => this.#accounts.payNow(part, { wantsCredit }));
-    const [outcome] = await Promise.all([store.takeOrCharge(take, this.#addDebt), ...paid]);
+    const [outcome] = await Promise.all([store.takeOrCharge(take, this.#tryAddDebt), ...paid]);
     const isSpent = wantsCredit && outcome.decision.allowed;
     this.#accounts.sweep(take.parts.length, clock.steady());
     const decisions = take.parts.map((part, index) => {

@@ -264,8 +264,10 @@ export class OwnConnection implements RedisCommands {
     // ioredis sends the calls of a lost Cluster node to any other node, which answers with a redirection. Such a call
     // times out while it waits for the lost node, and the healthy node must keep its connection.
     const unanswered = this.#findLink(call)?.commandQueue.toArray();
-    const hasAnswered = unanswered?.every(({ command }) => command !== call);
-    if (!hasAnswered) resetSocket(socket, error);
+
+    // If ioredis has given the socket up, its queue is unknown.
+    const mayOweReply = unanswered?.some(({ command }) => command === call) ?? true;
+    if (mayOweReply) resetSocket(socket, error);
   }
 
   /** Returns the client on whose socket a call was last written; undefined if ioredis has given that socket up. */

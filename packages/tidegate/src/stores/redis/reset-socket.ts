@@ -19,6 +19,7 @@ export function resetSocket(socket: Socket, error: Error): void {
   const isEnding = socket.writableEnded && !socket.writableFinished;
   if (tcp?.reset !== undefined && !isEnding) {
     // The public resetAndDestroy() throws for a TLS socket, and cannot pass the error on to the other calls in flight.
+    // destroy() calls the handle's close(), so make that a reset.
     tcp.close = tcp.reset;
   }
 
