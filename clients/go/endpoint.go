@@ -22,8 +22,8 @@ func (r *remote) newEndpoint(url string) *endpoint {
 	return e
 }
 
-// admit returns whether a call may go to the endpoint now.
-func (r *remote) admit(e *endpoint) bool {
+// allowCall returns whether a call may go to the endpoint now.
+func (r *remote) allowCall(e *endpoint) bool {
 	if !e.circuit.isOpen() {
 		return true
 	}

@@ -208,7 +208,7 @@ func (r *remote) tryEndpoints(endpoints []*endpoint, calls [][]byte, queuedAt ti
 		if (isBusy || time.Since(started) >= r.Timeout) && isBehindFailure && wasAnsweredInBurst(e) {
 			return reply{}, errOverload
 		}
-		if !r.admit(e) {
+		if !r.allowCall(e) {
 			continue
 		}
 		isProbe := e.circuit.isOpen()

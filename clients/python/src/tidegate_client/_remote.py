@@ -139,7 +139,7 @@ class Remote:
                 # Neither a flood that has made the service fail, nor the rest of a batch in a stall, may pass.
                 if (is_busy or is_stalled) and is_behind_failure and self._is_in_burst(endpoint, started):
                     raise OverloadError(OVERLOADED)
-                if not self._admit(endpoint):
+                if not self._allow_call(endpoint):
                     continue
                 end = silent_since + max(self._timeout, 1 if endpoint.is_new else 0)
                 if end <= monotonic() and self._failed_at > silent_since:
@@ -177,7 +177,7 @@ class Remote:
         version = to_json(self.catalog["version"] if self.catalog else "")
         return BATCH % (round(self._timeout * 1000), version, ",".join(calls))
 
-    def _admit(self, endpoint: Endpoint) -> bool:
+    def _allow_call(self, endpoint: Endpoint) -> bool:
         """Returns whether a call may go to the endpoint now."""
         if not endpoint.circuit.is_open:
             return True
