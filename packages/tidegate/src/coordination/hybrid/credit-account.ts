@@ -3,7 +3,7 @@
 // An allowed unit is owed, then in a payment, then paid. Until then it uses credit, unless time forgives it.
 // The account's standing changes when the store allows or refuses a payment:
 //
-//   unknown ── allows ──► allowed ◄── allows, over 2 s after the refusal ──┐
+//   unknown ── allows ───► known ◄─── allows, over 2 s after the refusal ──┐
 //      │                     │                                             │
 //      │                  refuses                                          │
 //      │                     ▼                                             │
@@ -11,11 +11,12 @@
 //                            ▲                                             │
 //                            └───────────────── refuses ───────────────────┘
 //
-//   unknown, allowed   The key spends its credit. When that runs out, the store decides.
+//   unknown, known     The key spends its credit. When that runs out, the store decides.
 //   refused            The node denies the key, and pays again after a backoff. Success after 2 s skips "contested".
 //   contested          Nodes compete for the key's units. When its credit runs out, it is denied until it has paid.
 //
-// A refund or new limits lead back to "unknown". So does a refusal under long limits, where only the store denies.
+// A refund or new limits lead back to "unknown". Under long limits only the store denies requests, so every answer
+// leads to "known". The units that it has left then cap the credit.
 
 import { raise } from "../../algorithms/dispatch.ts";
 import { freshState } from "../../algorithms/key-state.ts";
@@ -23,11 +24,11 @@ import { mapLimits } from "../../algorithms/state.ts";
 import { createDecision, type Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
-import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
+import { type CreditTerms, computeBaseCredit } from "./credit-terms.ts";
 
 /** A payment is due when the debt exceeds this part of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
-/** Under long limits, a node gives credit only for this long after an answer of the store. */
+/** Under long limits, a key has more than the base credit only for this long after an answer of the store. */
 const BACKED_US = 10_000_000;
 /** After a refused payment, nodes are assumed to compete for the key's units for this time. */
 const CONTESTED_US = 2_000_000;
@@ -40,7 +41,7 @@ interface Answer {
 
 type Standing =
   | { readonly kind: "unknown" }
-  | { readonly kind: "allowed"; readonly answer: Answer }
+  | { readonly kind: "known"; readonly answer: Answer }
   | Limited;
 
 /** The standings in which a node denies requests by itself. */
@@ -69,6 +70,10 @@ export class CreditAccount {
   #standing = UNKNOWN;
   /** The present size of the credit, including the part in use. */
   #credit = 0;
+  /** The part of the credit that needs no answer of the store. */
+  #baseCredit = 0;
+  /** The end of the node's warm-up. Time forgives nothing before it. */
+  #warmAt = 0;
   /** Credit in use at `#updatedAt`. It includes payments that got no answer, which only time forgives. */
   #used = 0;
   #updatedAt = 0;
@@ -98,29 +103,35 @@ export class CreditAccount {
       this.#standing = UNKNOWN;
       this.#paid = 0;
     }
+
     this.#forgive(now);
     this.policy = policy;
     this.terms = terms;
-    this.#credit = Math.min(Math.floor(this.#earnedCredit(now, uptimeUs)), terms.maxCredit);
+    this.#warmAt = now - uptimeUs + terms.warmUpUs;
+    this.#baseCredit = computeBaseCredit(policy, terms, uptimeUs);
+    this.#credit = this.#computeCredit(now);
     return true;
   }
 
   /**
-   * A process that ends may take its debts with it, so the next one must not begin with the whole credit. It earns
-   * credit with each unit that the store allows and, under short limits, with time.
+   * A key can exceed the base credit, because each unit that the store allows earns it `maxOvershoot` of a unit. Under
+   * long limits that needs a recent answer, and no key gets more than the store had left.
    */
-  #earnedCredit(now: number, uptimeUs: number): number {
-    const { maxOvershoot, minCredit } = this.policy;
-    const { isLong, forgivenPerUs } = this.terms;
-    const earned = maxOvershoot * this.#paid;
-    if (!isLong) return Math.max(earned, forgivenPerUs * uptimeUs, USEFUL_CREDIT, minCredit);
-    const standing = this.#standing;
-    const isBacked = standing.kind !== "unknown" && now < standing.answer.at + BACKED_US;
-    return isBacked ? Math.min(earned, standing.answer.decision.remaining) : 0;
+  #computeCredit(now: number): number {
+    const { isLong, maxCredit } = this.terms;
+    const earnedByPaying = Math.min(Math.floor(this.policy.maxOvershoot * this.#paid), maxCredit);
+    const fullCredit = Math.max(earnedByPaying, this.#baseCredit);
+    if (!isLong) return fullCredit;
+    if (this.#standing.kind === "unknown") return this.#baseCredit;
+
+    const { decision, at } = this.#standing.answer;
+    const isRecent = now < at + BACKED_US;
+    return Math.min(isRecent ? fullCredit : this.#baseCredit, decision.remaining);
   }
 
   #forgive(now: number): void {
-    this.#used = Math.max(this.#used - (now - this.#updatedAt) * this.terms.forgivenPerUs, 0);
+    const elapsedUs = Math.max(now - Math.max(this.#updatedAt, this.#warmAt), 0);
+    this.#used = Math.max(this.#used - elapsedUs * this.terms.forgivenPerUs, 0);
     this.#updatedAt = now;
     // A key that is being denied pays in full, so a flood stays near the limit itself.
     if (!this.#isDenied(now)) this.#owed = Math.min(this.#owed, this.#used);
@@ -228,6 +239,11 @@ export class CreditAccount {
 
   // Paying
 
+  /** Whether the debt is more than a node may keep from the store for hours. It must then be paid, even if not due. */
+  get needsFlush(): boolean {
+    return this.terms.isLong && this.#owed > this.#baseCredit;
+  }
+
   get isRefused(): boolean {
     return this.#standing.kind === "refused";
   }
@@ -249,10 +265,16 @@ export class CreditAccount {
   endPayment(units: number, decision: Decision | undefined, now: number): void {
     this.#paying -= units;
     if (decision === undefined) return;
-    if (!isDenial(decision)) this.#confirm(units, { decision, at: now });
-    // The store has charged the units beyond the limit, and now denies the key by itself. They free no credit.
-    else if (this.terms.isLong) this.#standing = UNKNOWN;
-    else this.#refuse(units, { decision, at: now });
+
+    const answer = { decision, at: now };
+    if (!isDenial(decision)) {
+      this.#confirm(units, answer);
+    } else if (this.terms.isLong) {
+      // The store has charged the units beyond the limit, and now denies the key by itself. They free no credit.
+      this.#standing = { kind: "known", answer };
+    } else {
+      this.#refuse(units, answer);
+    }
   }
 
   #confirm(units: number, answer: Answer): void {
@@ -264,7 +286,7 @@ export class CreditAccount {
     this.#standing =
       isLimited(before) && answer.at < before.contestedUntil
         ? { ...before, kind: "contested", answer, payAt: answer.at, deniedUntil: answer.at }
-        : { kind: "allowed", answer };
+        : { kind: "known", answer };
   }
 
   #refuse(units: number, answer: Answer): void {
@@ -289,12 +311,15 @@ export class CreditAccount {
   /** Records the store's decision on a request. The part's cost is the units that the store has taken for good. */
   observe({ policy, cost }: Part, decision: Decision, now: number): void {
     if (decision.source !== "store" || policy.identity !== this.policy.identity) return;
-    if (isDenial(decision) && this.terms.isLong) this.#standing = UNKNOWN;
-    if (isDenial(decision) || this.isRefused) return;
-    this.#paid += cost;
+
+    // Under long limits, a denial must be kept, or the key would get the base credit right after it.
+    const isAllowed = !isDenial(decision);
+    if (this.isRefused || (!isAllowed && !this.terms.isLong)) return;
+
+    if (isAllowed) this.#paid += cost;
     const before = this.#standing;
     const answer = { decision: { ...decision, key: this.key }, at: now };
-    this.#standing = isLimited(before) ? { ...before, answer } : { kind: "allowed", answer };
+    this.#standing = isLimited(before) ? { ...before, answer } : { kind: "known", answer };
   }
 
   // Forgetting

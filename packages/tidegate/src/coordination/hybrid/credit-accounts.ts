@@ -15,7 +15,7 @@ import { type CreditTerms, computeCreditTerms } from "./credit-terms.ts";
 const ACCOUNT_BYTES = 700;
 /** Due payments are sent early, along with another call, only once they have waited for this long. */
 const ALONG_US = 20_000;
-/** Under long limits, even the smallest debt is paid within this time. */
+/** Under long limits, a debt above the base credit is paid within this time. */
 const FLUSH_MS = 1_000;
 /** A node that closes sends this many payments at once, for this long at most. */
 const CLOSE_BATCH = 400;
@@ -40,7 +40,7 @@ export class CreditAccounts {
   #isClosed = false;
   /** By the length of an interval: the accounts that pay at its end. */
   readonly #due = new Map<number, DueAccounts>();
-  /** The accounts with a debt under long limits. */
+  /** The accounts that pay within `FLUSH_MS`. */
   readonly #unflushed = new Set<CreditAccount>();
   #cancelFlush: (() => void) | undefined;
 
@@ -99,7 +99,7 @@ export class CreditAccounts {
   /** Allows a cost on credit, and plans its payment. */
   spend(account: CreditAccount, cost: number): void {
     if (account.spend(cost)) this.payLater(account);
-    if (account.terms.isLong) this.#flushLater(account);
+    if (account.needsFlush) this.#flushLater(account);
   }
 
   /** The timer keeps the process alive, so that a job pays before it ends. It does not wait for an outage to end. */

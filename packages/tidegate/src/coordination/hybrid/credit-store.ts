@@ -28,8 +28,9 @@ interface Covered {
  * one check with a cost of 4. If the store allows that, the credit is free again. If not, A denies the key, and tries
  * again while the key keeps sending. If the credit runs out before the answer, the store decides that request.
  *
- * Under long limits, such as 1,000 a day, a debt would stay hidden for hours. So credit needs a recent answer of the
- * store, each debt is paid within a second, and the store charges it even beyond the limit. Only the store denies.
+ * Under long limits, such as 1,000 a day, a debt would stay hidden for hours. So a node allows a key at most five
+ * units without asking, once its uptime has earned them. More credit needs a recent answer of the store, and is paid
+ * within a second. The store charges a payment even beyond the limit, and only the store denies.
  *
  * If a limit has no credit, the store decides its request or list, as under "central".
  */

@@ -25,6 +25,11 @@ export interface CreditTerms {
   readonly forgivenPerUs: number;
   /** Whether debts would last so long that the store must count them: docs/design/credit.md. */
   readonly isLong: boolean;
+  /**
+   * Under long limits, the uptime in which a node earns its base credit; otherwise 0. Time forgives nothing meanwhile.
+   * If it did both, each job in a row could leave twice its share of the overshoot unpaid.
+   */
+  readonly warmUpUs: number;
   /** The time within which a due payment is sent. */
   readonly intervalMs: number;
   /** The time after which a refused payment is tried again. */
@@ -45,11 +50,16 @@ export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
   const shortestUs = Math.min(...limits.map(({ windowUs }) => windowUs));
   const stretch = minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
   const backoffUs = Math.min(BACKOFF_US, shortestUs / 4);
+  const maxCredit = computeMaxCredit(policy, nodes);
+  const forgivenPerUs = computeCreditRate(policy, nodes);
+  const isLong = Math.round(maxCost / slowestRateOf(policy)) > LONG_US;
+
   const terms = {
     nodes,
-    maxCredit: computeMaxCredit(policy, nodes),
-    forgivenPerUs: computeCreditRate(policy, nodes),
-    isLong: Math.round(maxCost / slowestRateOf(policy)) > LONG_US,
+    maxCredit,
+    forgivenPerUs,
+    isLong,
+    warmUpUs: isLong && maxCredit > 0 ? Math.min(maxCredit, USEFUL_CREDIT) / forgivenPerUs : 0,
     intervalMs: Math.round(stretch * INTERVAL_MS),
     backoffUs,
     longBackoffUs: Math.min(stretch * backoffUs, shortestUs),
@@ -57,4 +67,19 @@ export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
   };
   latest.set(policy, terms);
   return terms;
+}
+
+/**
+ * Returns the base credit: the units that a node allows any key without an answer of the store.
+ *
+ * A process that ends may take its debts with it, so the next one must not begin with the whole credit. It earns
+ * credit at the rate at which time forgives debts. Under short limits, it starts with a few units. Under long limits,
+ * it starts with none and stops at five, because the other nodes may not see these units for hours.
+ */
+export function computeBaseCredit(policy: Policy, terms: CreditTerms, uptimeUs: number): number {
+  const earned = terms.forgivenPerUs * uptimeUs;
+  const units = terms.isLong
+    ? Math.min(earned, USEFUL_CREDIT)
+    : Math.max(earned, USEFUL_CREDIT, policy.minCredit);
+  return Math.min(Math.floor(units), terms.maxCredit);
 }

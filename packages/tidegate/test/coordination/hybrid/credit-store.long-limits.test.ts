@@ -107,7 +107,8 @@ test("the smallest debt is paid within a second, or after an outage", async () =
 test("units beyond the limit free no credit, so minCredit does not raise each window", async () => {
   const limits = [fixedWindow({ limit: 100, window: "2m" })];
   const nodes = createHybridNodes(limits, { maxOvershoot: 0.1, minCredit: 50 }, { count: 2 });
-  await nodes.timer.advanceMs(3_500);
+  // Time forgives nothing during a node's warm-up, which takes one window here.
+  await nodes.timer.advanceMs(123_500);
   const onCredit = [];
   for (let window = 0; window < 4; window += 1) {
     await nodes.check("k", 90);
