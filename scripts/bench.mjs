@@ -3,7 +3,7 @@
 
 import { delimiter } from "node:path";
 import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";
-import { installEsbuild, installPeers } from "./programs/peers.mjs";
+import { installBottleneck, installEsbuild, installPeers } from "./programs/peers.mjs";
 import { installPythonPackage, pythonDirectory } from "./programs/python-packages.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
@@ -16,6 +16,10 @@ if (
 ) {
   ensurePackages();
   Object.assign(peers, installPeers());
+}
+if (names.length === 0 || names.includes("jobs")) {
+  ensurePackages();
+  peers.bottleneck = installBottleneck();
 }
 if (names.includes("bundle")) {
   ensurePackages();

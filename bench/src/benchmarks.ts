@@ -9,6 +9,7 @@ import { bundleBenchmark } from "./bundle/benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { clientsBenchmark } from "./clients/benchmark.ts";
 import { databasesBenchmark } from "./databases/benchmark.ts";
+import { everydayLimitsBenchmark } from "./everyday-limits/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { falseDenialsBenchmark } from "./false-denials/benchmark.ts";
 import { gossipUsersBenchmark } from "./gossip/many-users.ts";
@@ -19,6 +20,7 @@ import { longTailBenchmark } from "./hybrid/long-tail.ts";
 import { manyNodesBenchmark } from "./hybrid/many-nodes.ts";
 import { manyUsersBenchmark } from "./hybrid/many-users.ts";
 import { instructionsBenchmark } from "./instructions/benchmark.ts";
+import { jobsBenchmark } from "./jobs/benchmark.ts";
 import { largeLogBenchmark } from "./large-log/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { manyKeysBenchmark } from "./memory/many-keys.ts";
@@ -33,10 +35,12 @@ export const WHOLE_RUN: readonly Benchmark[] = [
   instructionsBenchmark,
   batchingBenchmark,
   broadcastBenchmark,
+  jobsBenchmark,
   memoryBenchmark,
   middlewareBenchmark,
   manyUsersBenchmark,
   manyNodesBenchmark,
+  everydayLimitsBenchmark,
   distanceBenchmark,
   hybridBenchmark,
   exactnessBenchmark,

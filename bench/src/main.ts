@@ -49,6 +49,7 @@ for (const benchmark of chosen) {
   const day = new Date().toISOString().slice(0, 10);
   writeTables(HERE, benchmark, `A run of its own, on ${day}: ${machine}.`, sections);
   console.log(`docs/measurements/${benchmark.page} is written.`);
+  if (benchmark.excerpt) console.log(`Its table in ${benchmark.excerpt.path} is written too.`);
 }
 // A benchmark that failed may have left processes, which end with this one.
 process.exit();

@@ -1,4 +1,4 @@
-// Installs other rate limit services, to compare with in benchmarks, load generators and a bundler.
+// Installs other rate limiters, to compare with in benchmarks, load generators and a bundler.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
@@ -9,6 +9,7 @@ import { cacheDirectory, installOnce } from "./install-once.mjs";
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0";
+const BOTTLENECK = "bottleneck@2.19.5";
 const ESBUILD = "esbuild@0.28.2";
 
 /**
@@ -39,11 +40,23 @@ export function installPeers() {
 
 /** Returns the path of the bundler, or the reason why it is missing. */
 export function installEsbuild() {
-  const prefix = cacheDirectory("npm", ESBUILD);
-  const directory = join(prefix, "node_modules", ".bin");
-  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, ESBUILD];
-  const problem = installOnce({ directory, name: ESBUILD, command, remedy: "https://nodejs.org" });
-  return found(problem, directory, "esbuild");
+  const { problem, directory } = installNpmPackage(ESBUILD);
+  return found(problem, join(directory, ".bin"), "esbuild");
+}
+
+/** Returns the path and the version of Bottleneck's package, or the reason why it is missing. */
+export function installBottleneck() {
+  const { problem, directory } = installNpmPackage(BOTTLENECK);
+  return { ...found(problem, directory, "bottleneck"), version: BOTTLENECK.split("@")[1] };
+}
+
+/** Installs a package outside the workspaces. Returns its node_modules, and the reason if that failed. */
+function installNpmPackage(name) {
+  const prefix = cacheDirectory("npm", name);
+  const directory = join(prefix, "node_modules");
+  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, name];
+  const problem = installOnce({ directory, name, command, remedy: "https://nodejs.org" });
+  return { problem, directory };
 }
 
 function found(problem, directory, program) {

@@ -7,6 +7,8 @@ import { EXPRESS, GRPC_FRONTEND, type ServerKind } from "../batching/servers.ts"
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { type RunResult, runWorkload } from "../hybrid/run-workload.ts";
 import { MIXED_WORKLOAD } from "../hybrid/workloads.ts";
+import { BURST_METHOD, measureBurst } from "../jobs/measure.ts";
+import { BURST_LIMITS } from "../jobs/workloads.ts";
 import { type Contender, STARTS, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
@@ -39,6 +41,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "grpc-redis": (path, names, effort) => runServer(GRPC_FRONTEND, path, names, effort),
   "express-redis": (path, names, effort) => runServer(EXPRESS, path, names, effort),
   hybrid: runHybrid,
+  jobs: runJobs,
 };
 
 /**
@@ -253,6 +256,25 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
       { ...noSlower, title: `Node CPU, ${TITLE}`, column: NODE_CPU },
     ],
   };
+}
+
+async function runJobs(path: string, names: Names): Promise<Section[]> {
+  const sections: Section[] = [];
+  for (const limit of BURST_LIMITS) {
+    const measurements = await measureBurst({
+      [names.there]: { library: "Tidegate", limit, checkout: path },
+      [names.here]: { library: "Tidegate", limit, checkout: HERE },
+      [names.again]: { library: "Tidegate", limit, checkout: path },
+    });
+    sections.push({
+      title: `Against another checkout: a burst of jobs under ${limit}`,
+      how: BURST_METHOD,
+      measurements,
+      comparator: names.there,
+      bounds: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+    });
+  }
+  return sections;
 }
 
 /** Starts all contenders again, and measures them in turn. */

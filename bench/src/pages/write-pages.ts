@@ -17,8 +17,9 @@ const README_PART = "ratios";
 /** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
 export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
   withPart(root, "README.md", README_PART, "");
-  for (const { name, page } of benchmarks) {
+  for (const { name, page, excerpt } of benchmarks) {
     if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
+    if (excerpt !== undefined) withPart(root, excerpt.path, name, "");
   }
 }
 
@@ -51,16 +52,20 @@ export function writePages(root: string, benchmarks: readonly Benchmark[], run: 
   write(root, "README.md", withPart(root, "README.md", README_PART, readmeTable(answers)));
 }
 
-/** Writes the tables of a benchmark to their place in its handwritten page. */
+/** Writes the tables of a benchmark to their place in its handwritten page, and its excerpt to its guide. */
 export function writeTables(
   root: string,
-  { name, page }: Benchmark,
+  { name, page, excerpt }: Benchmark,
   origin: string,
   sections: readonly Section[],
 ): void {
   const path = `docs/measurements/${page}`;
   const text = [origin, ...sections.map((section) => sectionToMarkdown(section))].join("\n\n");
   write(root, path, withPart(root, path, name, text));
+
+  if (excerpt !== undefined) {
+    write(root, excerpt.path, withPart(root, excerpt.path, name, excerpt.format(sections)));
+  }
 }
 
 function withPart(root: string, path: string, name: string, text: string): string {

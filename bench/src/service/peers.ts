@@ -16,7 +16,14 @@ export interface Peer {
   stop(): Promise<void>;
 }
 
-type ProgramName = "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "throttlecrab" | "gubernator";
+type ProgramName =
+  | "h2load"
+  | "redis-benchmark"
+  | "ghz"
+  | "esbuild"
+  | "bottleneck"
+  | "throttlecrab"
+  | "gubernator";
 
 /** The programs of scripts/programs/peers.mjs: each has a path, or the reason why it is missing. */
 const PROGRAMS: Partial<
@@ -30,7 +37,7 @@ export function programOf(name: ProgramName): string {
   return path;
 }
 
-/** Returns the names and versions of the other services. */
+/** Returns the names and versions of the other rate limiters. */
 export function peerVersions(): string[] {
   return Object.entries(PROGRAMS).flatMap(([name, { version }]) => {
     return version === undefined ? [] : [`${name} ${version}`];

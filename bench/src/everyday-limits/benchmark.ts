@@ -1,0 +1,111 @@
+// The savings of `hybrid` under limits that people commonly write, and their price in accuracy.
+
+import type { Benchmark } from "../benchmark.ts";
+import { count } from "../report/figures.ts";
+import { table } from "../report/markdown.ts";
+import { type Bound, figure, type Measurement, type Section } from "../report/section.ts";
+import { LONG_POLICIES, POLICIES, QUARTER_HOUR, SMALL_DAILY } from "./policies.ts";
+import { measureRedisTime } from "./redis-time.ts";
+import {
+  FALSE_DENIALS,
+  simulateRow,
+  TRAFFIC_MINUTES,
+  UPDATES,
+  WAITING,
+  WORST_KEY,
+  type Workload,
+} from "./simulated.ts";
+import { CROWD, createCrowd, MINUTE_MS, NODES, readTrace, UPTIME_MINUTES } from "./traffic.ts";
+
+const TRACE = "A web server's trace";
+const NEW_NODES = "The trace on new nodes";
+const BUSY_USERS = "A few busy users";
+
+export const everydayLimitsBenchmark: Benchmark = {
+  name: "everyday-limits",
+  page: "everyday-limits.md",
+  async *run() {
+    const trace = readTrace(TRAFFIC_MINUTES * MINUTE_MS);
+    const crowd = createCrowd(TRAFFIC_MINUTES * MINUTE_MS);
+
+    yield {
+      title: TRACE,
+      how:
+        `Simulated: ${count(trace.length)} requests in ${TRAFFIC_MINUTES} minutes, each to a random one of ${NODES} ` +
+        `nodes that have run for ${UPTIME_MINUTES} minutes.`,
+      measurements: await simulatePolicies({ requests: trace }),
+      bounds: boundLongPolicies(TRACE, { [UPDATES]: 0.1, [WAITING]: 1, [FALSE_DENIALS]: 0 }),
+    };
+    yield {
+      title: NEW_NODES,
+      how: `The same requests in the first ${TRAFFIC_MINUTES} minutes of the nodes.`,
+      measurements: await simulatePolicies({ requests: trace, uptimeMinutes: 0 }),
+    };
+    yield {
+      title: BUSY_USERS,
+      how:
+        `Simulated: ${count(CROWD.requests)} requests of ${count(CROWD.users)} users in ${TRAFFIC_MINUTES} minutes, ` +
+        `on ${NODES} nodes that have run for ${UPTIME_MINUTES} minutes. The k-th user sends 1/k as much as the first.`,
+      measurements: await simulatePolicies({ requests: crowd }),
+      bounds: boundLongPolicies(BUSY_USERS, {
+        [UPDATES]: 0.3,
+        [FALSE_DENIALS]: 0,
+        [WORST_KEY]: 1.25,
+      }),
+    };
+    yield await simulateOtherConditions(trace);
+    yield await measureRedisTime();
+  },
+  excerpt: { path: "docs/coordination.md", format: formatSavings },
+};
+
+async function simulatePolicies(workload: Workload): Promise<Measurement[]> {
+  const rows: Measurement[] = [];
+  for (const [name, policy] of Object.entries(POLICIES)) {
+    rows.push(await simulateRow(name, policy, workload));
+  }
+  return rows;
+}
+
+async function simulateOtherConditions(requests: Workload["requests"]): Promise<Section> {
+  const cases = [
+    { policy: QUARTER_HOUR, condition: "each caller stays on one node", spread: "by-key" },
+    { policy: QUARTER_HOUR, condition: "20 nodes", nodes: 20 },
+    { policy: SMALL_DAILY, condition: "nodes have run for three hours", uptimeMinutes: 180 },
+  ] as const;
+
+  const measurements: Measurement[] = [];
+  for (const { policy, condition, ...changes } of cases) {
+    const { name, limits } = policy;
+    measurements.push(
+      await simulateRow(`${name}: ${condition}`, { limits }, { requests, ...changes }),
+    );
+  }
+  return {
+    title: "The trace under other conditions",
+    how: "Each row changes one condition of the first table.",
+    measurements,
+  };
+}
+
+/** Returns an upper bound for each long policy in each of the given columns. */
+function boundLongPolicies(title: string, maxByColumn: Readonly<Record<string, number>>): Bound[] {
+  return Object.keys(LONG_POLICIES).flatMap((contender) =>
+    Object.entries(maxByColumn).map(([column, atMost]) => {
+      return { title: `${title}, ${contender}: ${column}`, contender, column, atMost };
+    }),
+  );
+}
+
+/** Returns the table for users: the share of key updates that each policy saves. */
+function formatSavings(sections: readonly Section[]): string {
+  const shown = sections.filter(({ title }) => [TRACE, NEW_NODES, BUSY_USERS].includes(title));
+  const head = ["limits", ...shown.map(({ title }) => title.toLowerCase())];
+
+  const rows = Object.keys(POLICIES).map((policy) => {
+    const savings = shown.map((section) => 1 - figure(section, policy, UPDATES).value);
+    // Round down, so that 100 % means that no update is left.
+    return [policy, ...savings.map((saving) => `${Math.floor(100 * saving)} %`)];
+  });
+  return table(head, rows);
+}

@@ -1,0 +1,80 @@
+// The schedulers of the benchmark "jobs": Tidegate and Bottleneck, each under limits that have room for every job.
+
+import { createRequire } from "node:module";
+import { Redis } from "ioredis";
+import type { Limit } from "tidegate";
+import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
+import { programOf } from "../service/peers.ts";
+import { type BottleneckLimit, CAPACITY, STEADY, type TidegateLimit } from "./workloads.ts";
+
+/** Runs a job as soon as the limit allows it. */
+export type Schedule = (job: () => Promise<void>) => Promise<unknown>;
+
+type Library = typeof import("tidegate");
+type RedisEntryPoint = typeof import("tidegate/redis");
+
+/** Opens the library of a checkout on the Redis at `port`. */
+export async function openTidegate(
+  checkout: string,
+  limit: TidegateLimit,
+  port: number,
+): Promise<Schedule> {
+  const library = (await import(entryPointOf(checkout, "."))) as Library;
+  const { redisStore } = (await import(entryPointOf(checkout, "./redis"))) as RedisEntryPoint;
+
+  // The client comes from this checkout, because the other one may have no packages installed.
+  const client = new Redis({ port, autoResendUnfulfilledCommands: false });
+  const policy = { limits: [createLimit(library, limit)], ...patientOptionsOf(checkout) };
+  const limiter = library.createLimiter({
+    store: redisStore({ client, prefix: crypto.randomUUID() }),
+    policies: { provider: policy, tenant: policy },
+  });
+  await limiter.ping();
+
+  const provider = { policy: "provider", key: "mail" } as const;
+  const tenant = { policy: "tenant", key: "acme" } as const;
+  const requests = limit === "a list of two buckets" ? [provider, tenant] : provider;
+  return (job) => limiter.schedule(requests, job);
+}
+
+function createLimit(
+  { concurrency, leakyBucket, tokenBucket }: Library,
+  limit: TidegateLimit,
+): Limit {
+  switch (limit) {
+    case "the provider's bucket":
+      return tokenBucket({ capacity: STEADY.limitPerSecond, refill: `${STEADY.limitPerSecond}/s` });
+    case "a token bucket":
+    case "a list of two buckets":
+      return tokenBucket({ capacity: CAPACITY, refill: `${CAPACITY}/s` });
+    case "a leaky bucket":
+      return leakyBucket({ rate: `${CAPACITY}/s`, queue: CAPACITY });
+    case "permits":
+      return concurrency({ limit: CAPACITY, ttl: "30s" });
+  }
+}
+
+const BOTTLENECK_OPTIONS: Record<BottleneckLimit, object> = {
+  "the provider's reservoir": {
+    reservoir: STEADY.limitPerSecond,
+    reservoirRefreshAmount: STEADY.limitPerSecond,
+    reservoirRefreshInterval: 1_000,
+  },
+  "a reservoir": { reservoir: CAPACITY },
+  permits: { maxConcurrent: CAPACITY },
+};
+
+/** Opens Bottleneck on the Redis at `port`. */
+export async function openBottleneck(limit: BottleneckLimit, port: number): Promise<Schedule> {
+  const Bottleneck = createRequire(import.meta.url)(programOf("bottleneck"));
+  const limiter = new Bottleneck({
+    ...BOTTLENECK_OPTIONS[limit],
+    id: crypto.randomUUID(),
+    datastore: "ioredis",
+    Redis,
+    clientOptions: { port },
+  });
+  await limiter.ready();
+
+  return (job) => limiter.schedule(job);
+}
