@@ -350,6 +350,7 @@ function resetAt({ decision, at }: Answer): number {
   return at + 1_000 * decision.resetAfterMs;
 }
 
-function isDenial({ allowed, shadow }: Decision): boolean {
+/** Whether the limit denies the request, even if shadow mode lets it pass. */
+export function isDenial({ allowed, shadow }: Decision): boolean {
   return !allowed || shadow;
 }

@@ -8,8 +8,9 @@ import { nameOfPart } from "../../ports/parts.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";
 import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
-import { CreditAccount } from "./credit-account.ts";
+import { CreditAccount, isDenial } from "./credit-account.ts";
 import { type CreditTerms, computeCreditTerms } from "./credit-terms.ts";
+import type { LostSavings } from "./lost-savings.ts";
 
 /** Size of an account with the store's last answers, besides its name. */
 const ACCOUNT_BYTES = 700;
@@ -34,6 +35,7 @@ interface DueAccounts {
 
 export class CreditAccounts {
   readonly #options: CreditOptions;
+  readonly #lostSavings: LostSavings;
   readonly #accounts = new LargeMap<CreditAccount>();
   #sweep = this.#accounts.entries();
   #bytes = 0;
@@ -44,8 +46,9 @@ export class CreditAccounts {
   readonly #unflushed = new Set<CreditAccount>();
   #cancelFlush: (() => void) | undefined;
 
-  constructor(options: CreditOptions) {
+  constructor(options: CreditOptions, lostSavings: LostSavings) {
     this.#options = options;
+    this.#lostSavings = lostSavings;
   }
 
   termsOf(policy: Policy): CreditTerms {
@@ -100,6 +103,7 @@ export class CreditAccounts {
   spend(account: CreditAccount, cost: number): void {
     if (account.spend(cost)) this.payLater(account);
     if (account.needsFlush) this.#flushLater(account);
+    this.#lostSavings.countCredit(account.policy);
   }
 
   /** The timer keeps the process alive, so that a job pays before it ends. It does not wait for an outage to end. */
@@ -173,6 +177,9 @@ export class CreditAccounts {
       // The circuit breaker reports the failure.
     }
     account.endPayment(cost, answer, clock.steady());
+
+    const wasAccepted = answer !== undefined && !isDenial(answer);
+    if (wasAccepted && !this.#isClosed) this.#lostSavings.countStoreUpdate(policy, terms);
   }
 
   /** Pays all debts. */

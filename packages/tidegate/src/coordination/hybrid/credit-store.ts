@@ -8,7 +8,7 @@ import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../por
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
 import { uncountedOutcome } from "../central/failure-answers.ts";
 import type { TryAddDebt } from "../central/guarded-store.ts";
-import type { CreditAccount } from "./credit-account.ts";
+import { type CreditAccount, isDenial } from "./credit-account.ts";
 import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";
 import { LostSavings } from "./lost-savings.ts";
 
@@ -42,8 +42,8 @@ export class CreditStore implements PolicyStore {
 
   constructor(options: CreditOptions) {
     this.#options = options;
-    this.#accounts = new CreditAccounts(options);
-    this.#lostSavings = new LostSavings(options.telemetry);
+    this.#lostSavings = new LostSavings(options);
+    this.#accounts = new CreditAccounts(options, this.#lostSavings);
     this.#startedAt = options.clock.steady();
   }
 
@@ -63,10 +63,30 @@ export class CreditStore implements PolicyStore {
   /** Sends the debt and the request together. If the debt takes the store's last units, the request gets credit. */
   async #checkLater(part: Part): Promise<Decision> {
     const { store, clock } = this.#options;
+    const lackedCredit = this.#lacksCredit(part);
+
     const paid = this.#accounts.payNow(part, { wantsCredit: true });
     const [decision] = await Promise.all([store.checkOrCharge(part, this.#tryAddDebt), paid]);
+
+    if (lackedCredit) this.#countLostSaving(part, decision);
     this.#accounts.open(part)?.observe(part, decision, clock.steady());
     return decision.allowed ? decision : (this.checkNow(part) ?? decision);
+  }
+
+  /** Whether a part needs the store because of its key's credit, and not because of a start or an outage. */
+  #lacksCredit(part: Part): boolean {
+    const { store, clock } = this.#options;
+    const now = clock.steady();
+    const hasRoom = this.#accounts.find(part)?.hasRoom(part.cost, now) ?? false;
+    return !hasRoom && store.hasCountedNodes(part.policy, now);
+  }
+
+  #countLostSaving(part: Part, decision: Decision): void {
+    if (decision.source !== "store" || isDenial(decision)) return;
+
+    const terms = this.#accounts.termsOf(part.policy);
+    const hasAccount = this.#accounts.find(part) !== undefined;
+    this.#lostSavings.countStoreDecision(part.policy, terms, { hasAccount });
   }
 
   checkNow(part: Part): Decision | undefined {
@@ -80,12 +100,13 @@ export class CreditStore implements PolicyStore {
     return covered && this.#apply(covered);
   }
 
-  /** Whether a policy gives this node any credit. Warns if the credit is too small to be useful. */
+  /** Whether a policy gives this node any credit. Warns if it does not. */
   #hasCredit(policy: Policy): boolean {
     const terms = this.#accounts.termsOf(policy);
-    this.#lostSavings.inspect(policy, terms);
     // A limit of 0 needs no credit, and must not send the other units of its requests to the store.
-    return policy.takesCredit && (terms.maxCredit > 0 || policy.maxCost === 0);
+    const hasCredit = policy.takesCredit && (terms.maxCredit > 0 || policy.maxCost === 0);
+    if (!hasCredit) this.#lostSavings.reportNoCredit(policy, terms);
+    return hasCredit;
   }
 
   /** Returns the parts that memory can decide. It spends nothing. */
@@ -149,8 +170,7 @@ export class CreditStore implements PolicyStore {
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
-    if (parts.some((part) => !this.#hasCredit(part.policy) || needsStore(part, parts)))
-      return undefined;
+    if (!this.#canUseCredit(parts)) return undefined;
     const covered = this.#cover(parts);
     const isAllowed = !covered.some(isDenied);
     if (isAllowed && covered.length < parts.length) return undefined;
@@ -166,9 +186,20 @@ export class CreditStore implements PolicyStore {
     return uncountedOutcome(decisions, this.#options.clock.now());
   }
 
+  #canUseCredit(parts: readonly Part[]): boolean {
+    return parts.every((part) => this.#hasCredit(part.policy) && !needsStore(part, parts));
+  }
+
   /** Like #checkLater(), for a list. */
   async #takeLater(take: TakeCommand): Promise<Outcome> {
+    // The other parts only come along, so more credit for their policies would save nothing.
+    const uncovered = this.#canUseCredit(take.parts)
+      ? take.parts.filter((part) => this.#lacksCredit(part))
+      : [];
+
     const outcome = await this.#askStore(take);
+
+    for (const part of uncovered) this.#countLostSaving(part, outcome.decision);
     return outcome.decision.allowed ? outcome : (this.takeNow(take.parts) ?? outcome);
   }
 
@@ -222,6 +253,7 @@ export class CreditStore implements PolicyStore {
 
   forget(name: string): void {
     this.#options.store.forget(name);
+    this.#lostSavings.forget(name);
   }
 
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {

@@ -1,25 +1,54 @@
-// Warns if "hybrid" saves the store little or nothing, and says why: once for the limits of a policy, and once
-// for its calls.
+// Warns with TIDEGATE_NO_SAVING if "hybrid" saves the store little or nothing, and says why.
+//
+// Some limits and calls never get credit, which is reported at once. For all others, the saving depends on the traffic,
+// so it is measured. Each of these three causes is reported once for a policy.
 
 import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
 import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
-import type { InternalTelemetry } from "../../ports/telemetry.ts";
+import type { StoreContext } from "../../ports/store.ts";
 import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
-export class LostSavings {
-  readonly #telemetry: InternalTelemetry | undefined;
-  readonly #reported = { limits: new Set<string>(), calls: new Set<string>() };
+const MINUTE_US = 60_000_000;
+/** A sample lasts this long, so that a burst or the first minutes of a new node cause no warning. */
+const SAMPLE_US = 30 * MINUTE_US;
+/** With little traffic, a sample goes on until it has this many requests. */
+const SAMPLE_REQUESTS = 100;
+/** A saving below this share is reported. */
+const MIN_SAVING = 0.25;
 
-  constructor(telemetry: InternalTelemetry | undefined) {
-    this.#telemetry = telemetry;
+/**
+ * The allowed requests of a policy that could have got credit. Denials are left out, because "central" caches them
+ * too, and a flood must not cause a warning.
+ */
+interface Sample {
+  readonly startedAt: number;
+  requests: number;
+  /** The requests that the store decided, plus the payments for the others. */
+  storeUpdates: number;
+  /** The requests that the store decided because debts had filled `maxBytes`. */
+  withoutAccount: number;
+}
+
+type Cause = "limits" | "calls" | "traffic";
+
+export class LostSavings {
+  readonly #context: StoreContext;
+  readonly #reported: Record<Cause, Set<string>> = {
+    limits: new Set(),
+    calls: new Set(),
+    traffic: new Set(),
+  };
+  /** By the name of a policy, for all its plans and overrides together. */
+  readonly #samples = new Map<string, Sample>();
+
+  constructor(context: StoreContext) {
+    this.#context = context;
   }
 
-  /** Reports limits without credit, or with one unit of it: no payment can then combine two requests. */
-  inspect(policy: Policy, terms: CreditTerms): void {
-    const isEnough = terms.maxCredit >= 2 || policy.minCredit > 0 || policy.maxCost === 0;
-    if (policy.takesCredit && isEnough) return;
-    this.#report(policy, "limits", () => explain(policy, terms));
+  /** Reports limits that give a node no credit. */
+  reportNoCredit(policy: Policy, terms: CreditTerms): void {
+    this.#report(policy, "limits", () => explainNoCredit(policy, terms));
   }
 
   /** Reports a take that the store must record. */
@@ -30,34 +59,113 @@ export class LostSavings {
     if (policy.takesCredit) this.#report(policy, "calls", () => reason);
   }
 
-  #report(policy: Policy, cause: "limits" | "calls", reason: () => string): void {
+  /** Counts a request that was allowed on credit. */
+  countCredit(policy: Policy): void {
+    this.#sampleOf(policy).requests += 1;
+  }
+
+  /** Counts a request that the store has allowed, because the key's credit did not cover it. */
+  countStoreDecision(
+    policy: Policy,
+    terms: CreditTerms,
+    { hasAccount }: { hasAccount: boolean },
+  ): void {
+    const sample = this.#sampleOf(policy);
+    sample.requests += 1;
+    if (!hasAccount) sample.withoutAccount += 1;
+    this.countStoreUpdate(policy, terms);
+  }
+
+  /** Counts a payment or a decision of the store. Only these can end a sample, so requests on credit read no clock. */
+  countStoreUpdate(policy: Policy, terms: CreditTerms): void {
+    const sample = this.#sampleOf(policy);
+    sample.storeUpdates += 1;
+
+    const ageUs = this.#context.clock.steady() - sample.startedAt;
+    if (ageUs < SAMPLE_US || sample.requests < SAMPLE_REQUESTS) return;
+    this.#samples.delete(policy.name);
+
+    const saving = Math.max(1 - sample.storeUpdates / sample.requests, 0);
+    if (saving >= MIN_SAVING) return;
+
+    const percent = Math.floor(100 * saving);
+    const measured = `only ${percent} % of the store's work for the requests that it allowed in ${toMinutes(ageUs)} minutes.`;
+    this.#report(policy, "traffic", () => `${measured} ${explainLowSaving(sample, terms)}`);
+  }
+
+  /** Drops the samples of a deleted policy. */
+  forget(name: string): void {
+    for (const sampled of this.#samples.keys()) {
+      if (withoutUnit(sampled) === name) this.#samples.delete(sampled);
+    }
+  }
+
+  #sampleOf({ name }: Policy): Sample {
+    let sample = this.#samples.get(name);
+    if (sample === undefined) {
+      const startedAt = this.#context.clock.steady();
+      sample = { startedAt, requests: 0, storeUpdates: 0, withoutAccount: 0 };
+      this.#samples.set(name, sample);
+    }
+    return sample;
+  }
+
+  #report(policy: Policy, cause: Cause, reason: () => string): void {
     const name = withoutUnit(policy.name);
     if (this.#reported[cause].has(name)) return;
     this.#reported[cause].add(name);
+
     const message =
       `Policy ${name} is "hybrid", but saves ${reason()} ` +
-      'If that applies to most of its requests, use coordination "central".';
-    this.#telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
+      'If that stays true for most of its requests, use coordination "central".';
+    this.#context.telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
   }
 }
 
 /** The limits may be those of one plan or override, so the reason names them. */
-function explain(policy: Policy, { maxCredit, nodes }: CreditTerms): string {
+function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string {
   const { limits, thresholds, maxOvershoot, maxCost } = policy;
-  if (thresholds !== undefined)
+  if (thresholds !== undefined) {
     return "nothing under a limit with thresholds, which need every unit.";
+  }
+
   const exact = limits.find(needsEveryUnit);
   if (exact !== undefined) {
     const kind = exact.soft ? "soft" : startsOnRequest(exact) ? "first-request" : exact.algorithm;
-    const hint =
-      kind === "sliding-log"
-        ? " A sliding window of up to 20 is a log, unless you set minCredit."
-        : "";
+    const mayBeWindow = kind === "sliding-log" && !isLong;
+    const hint = mayBeWindow
+      ? " A sliding window of up to 20 is a log, unless you set minCredit."
+      : "";
     return `nothing under a ${kind} limit of ${exact.limit}, which needs every unit.${hint}`;
   }
-  const [saving, units] = maxCredit === 0 ? ["nothing", "one unit"] : ["little", "two units"];
+
+  // Under long limits, even `minCredit` must be earned, and here a node would earn less than one unit in a window.
+  const remedy = isLong ? "" : ` Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`;
   return (
-    `${saving} under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
-    `${maxCost} ÷ ${nodes} is less than ${units}. Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`
+    `nothing under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
+    `${maxCost} ÷ ${nodes} is less than one unit.${remedy}`
   );
+}
+
+function explainLowSaving(sample: Sample, { isLong, maxCredit, warmUpUs }: CreditTerms): string {
+  if (sample.withoutAccount > sample.storeUpdates / 2) {
+    return "Debts have filled the memory, so new keys get no credit. Raise maxBytes, or maxMemory in the service.";
+  }
+
+  if (isLong) {
+    const baseCredit = Math.min(maxCredit, USEFUL_CREDIT);
+    return (
+      `Under this long limit, a node allows a key a cost of at most ${baseCredit} without asking, and needs ` +
+      `${toMinutes(warmUpUs)} minutes of uptime to earn that.`
+    );
+  }
+
+  return (
+    `A key has a credit of ${maxCredit} on each node. Raise minCredit to the cost of ${USEFUL_CREDIT} requests, or ` +
+    "of all that a key sends in one round trip, if each node may add that much."
+  );
+}
+
+function toMinutes(durationUs: number): number {
+  return Math.round(durationUs / MINUTE_US);
 }
