@@ -151,3 +151,32 @@ test("a restart adds no more than the new credit", async () => {
   const { allowedUnits } = await run(BUCKET, aim(50, 1), [restart]);
   assert.ok(allowedUnits > 1.3 * 500 && allowedUnits <= 1.5 * 500 + 4 * 10, `${allowedUnits}`);
 });
+
+for (const limit of [
+  tokenBucket({ capacity: 100, refill: "50/m" }),
+  fixedWindow({ limit: 100, window: "2m" }),
+  slidingWindow({ limit: 100, window: "2m" }),
+]) {
+  test(`the base credit keeps the bounds of a long limit: ${limit.algorithm}`, async () => {
+    // One node exhausts the key. The others have warmed up, get it only as fast as time forgives, and at last a burst.
+    const others = NODES.slice(1);
+    const report = await simulate({
+      name: "long",
+      duration: "10m",
+      nodes: { count: NODES.length },
+      traffic: [
+        ...streams([1], 3, [120, 600]),
+        ...streams(others, 5 / 120, [120, 600]),
+        ...streams(others, 20, [598, 599]),
+      ],
+      configurations: { hybrid: { limits: [limit], coordination: "hybrid" } },
+    });
+
+    const { verdicts, allowedUnits, idealUnits } = report.configurations[0]!;
+    const broken = verdicts.filter(({ held }) => !held);
+    assert.deepEqual(broken, []);
+
+    const ratio = allowedUnits / idealUnits;
+    assert.ok(ratio > 1.1 && ratio <= 1.25, `${allowedUnits} of ${idealUnits}`);
+  });
+}

@@ -5,6 +5,7 @@ import { createSeededRandom, type SeededRandom } from "tidegate-test-support/see
 import type { Policies, Request } from "./draw-history.ts";
 
 const STEPS = 40;
+const LONG_SECONDS = 600;
 /** Each caller gets its limits in another way: from the policy, from a plan, and from an override. */
 const CALLERS = [{ key: "ann" }, { key: "ann" }, { key: "bob", plan: "pro" }, { key: "cat" }];
 
@@ -24,8 +25,15 @@ export type CreditStep =
 export function drawCreditHistory(seed: number): { policies: Policies; steps: CreditStep[] } {
   const random = createSeededRandom(seed);
   // Under long limits a key may never earn credit, so one of the policies always has short ones.
-  const policies = { api: drawPolicy(random, 10), web: drawPolicy(random, random.pick([10, 600])) };
+  const api = drawPolicy(random, 10);
+  const webSeconds = random.pick([10, LONG_SECONDS]);
+  const policies = { api, web: drawPolicy(random, webSeconds) };
   const steps = Array.from({ length: STEPS }, () => drawStep(random));
+
+  // A node earns its base credit under long limits with its uptime, so half of these histories begin with a pause.
+  const isLong = webSeconds === LONG_SECONDS;
+  if (isLong && random.below(2) === 0) steps.unshift({ kind: "pause", ms: 1_000 * LONG_SECONDS });
+
   return { policies, steps };
 }
 

@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import {
+  calendarWindow,
+  createLimiter,
+  fixedWindow,
+  type Limit,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { createManualTimer } from "../../support/manual-timer.ts";
 import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
@@ -132,5 +139,127 @@ test("a key that has exceeded its limit gets credit again after an upgrade", asy
   nodes.limiter.setOverride("api", "k", { limits: daily(10_000) });
   await nodes.check("k", 100);
   assert.equal((await nodes.check("k")).source, "credit");
+  await nodes.close();
+});
+
+// The base credit. Under this limit, each of two nodes earns or forgives a unit in 4.8 s, so its warm-up takes 24 s.
+const TEN_MINUTES = fixedWindow({ limit: 1_000, window: "10m" });
+
+async function createWarmNodes(options: HybridNodesOptions = {}, limits: Limit[] = [TEN_MINUTES]) {
+  const nodes = await createNodes(limits, options);
+  await nodes.timer.advanceMs(21_000);
+  return nodes;
+}
+
+test("a node earns five units with its uptime, and no more", async () => {
+  const nodes = await createNodes([TEN_MINUTES]);
+  const baseCredits = [];
+
+  for (let step = 0; step < 8; step += 1) {
+    let units = 0;
+    while (nodes.limiter.checkNow({ ...KEY, key: `new-${step}` })?.allowed) units += 1;
+    baseCredits.push(units);
+    await nodes.timer.advanceMs(4_800);
+  }
+
+  assert.deepEqual(baseCredits, [0, 1, 2, 3, 4, 5, 5, 5]);
+  await nodes.close();
+});
+
+test("a job leaves no more units unpaid than its uptime has earned", async () => {
+  const nodes = await createNodes([TEN_MINUTES]);
+
+  // It takes each unit as soon as it can, which never makes a payment due, and all the rest at its end.
+  let allowed = 0;
+  for (let step = 0; step < 5; step += 1) {
+    await nodes.timer.advanceMs(4_800);
+    if (nodes.limiter.checkNow(KEY)?.allowed) allowed += 1;
+  }
+  while (nodes.limiter.checkNow(KEY)?.allowed) allowed += 1;
+
+  const paid = 1_000 - (await nodes.left());
+  assert.equal(allowed - paid, 5);
+  await nodes.close();
+});
+
+for (const asList of [false, true]) {
+  const suffix = asList ? ": a list" : "";
+
+  test(`a quiet key reaches the store only when its node closes${suffix}`, async () => {
+    const nodes = await createWarmNodes({ asList });
+
+    assert.equal(await nodes.allowed(3), 3);
+    await nodes.timer.advanceMs(2_000);
+    assert.equal(await nodes.left(), 1_000);
+
+    await nodes.close();
+    assert.equal(await nodes.left(), 997);
+  });
+
+  test(`an exhausted key gets the base credit once, and again after a reset${suffix}`, async () => {
+    const nodes = await createWarmNodes({ asList });
+    await nodes.check("k", 1_000, 1);
+
+    assert.equal(await nodes.allowed(20), 5);
+    await nodes.timer.advanceMs(60_000);
+    assert.equal(await nodes.allowed(20), 0, "time has freed the credit, but nothing is left");
+
+    for (const key of ["k", "k-2"]) await nodes.limiters[1]!.reset({ ...KEY, key });
+    await nodes.timer.advanceMs(2_000);
+    assert.equal(await nodes.allowed(20), 20);
+    await nodes.close();
+  });
+
+  test(`a key that the store has denied gets no base credit${suffix}`, async () => {
+    const nodes = await createWarmNodes({ asList });
+    await nodes.check("k", 1_000, 1);
+
+    assert.equal((await nodes.check("k", 6)).allowed, false);
+    assert.equal(await nodes.allowed(5), 0);
+    await nodes.close();
+  });
+
+  test(`a key on one warm node gets exactly its limit${suffix}`, async () => {
+    const nodes = await createWarmNodes({ asList });
+    assert.equal(await nodes.allowed(1_100), 1_000);
+    await nodes.close();
+  });
+}
+
+test("refunds do not renew the base credit of an exhausted key", async () => {
+  const nodes = await createWarmNodes();
+  await nodes.check("k", 1_000, 1);
+
+  let allowed = 0;
+  for (let round = 0; round < 10; round += 1) {
+    allowed += await nodes.allowed(10);
+    await nodes.limiter.refund(KEY);
+  }
+
+  assert.ok(allowed <= 5 + 10, `${allowed} units for ten refunds`);
+  await nodes.close();
+});
+
+test("a small debt neither delays a block nor gets lost when the limits change", async () => {
+  const nodes = await createWarmNodes();
+  await nodes.allowed(2);
+
+  nodes.limiter.setOverride("api", "k", { blocked: true });
+  assert.equal(await nodes.allowed(1), 0);
+
+  nodes.limiter.setOverride("api", "k", { limits: [fixedWindow({ limit: 40, window: "10m" })] });
+  assert.equal(await nodes.allowed(50), 38);
+  await nodes.close();
+});
+
+test("a warm node gives no base credit for a calendar quota, or during an outage", async () => {
+  const quota = await createWarmNodes({}, [calendarWindow({ limit: 1e9, per: "month" })]);
+  assert.equal((await quota.check("k")).source, "store");
+  await quota.close();
+
+  const nodes = await createWarmNodes();
+  nodes.store.set("down");
+  await nodes.timer.advanceMs(3_000);
+  assert.equal((await nodes.check("k")).source, "fail-open");
   await nodes.close();
 });
