@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import v8, { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -6,6 +7,21 @@ export function heapUsed(): number {
   setFlagsFromString("--expose-gc");
   runInNewContext("gc")();
   return process.memoryUsage().heapUsed;
+}
+
+/**
+ * Like heapUsed(), once the heap has stopped shrinking. The test runner frees the promises of earlier tests only some
+ * ticks after a collection. A baseline that still includes them would hide as much growth.
+ */
+export async function settledHeapUsed(): Promise<number> {
+  const NOISE_BYTES = 20_000;
+  for (;;) {
+    const earlier = heapUsed();
+    await setImmediate();
+    await setImmediate();
+    const later = heapUsed();
+    if (later > earlier - NOISE_BYTES) return later;
+  }
 }
 
 /** Runs synchronous work, for which the heap seems to have this maximum size. */

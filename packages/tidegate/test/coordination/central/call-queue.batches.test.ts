@@ -8,7 +8,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
 import { onlyLong, sized } from "tidegate-test-support/size";
 import { unavailable } from "../../../src/errors.ts";
-import { heapUsed, withHeapLimit } from "../../support/heap-used.ts";
+import { heapUsed, settledHeapUsed, withHeapLimit } from "../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
 
 for (const coordination of ["central", "hybrid"] as const) {
@@ -190,14 +190,17 @@ for (const name of ["checks", "lists with a new key each", "reservations"]) {
   test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
     skip: onlyLong,
   }, async () => {
-    const { limiter, events, stopPacing } = createPacedLimiter();
+    const { limiter, events, seen, stopPacing } = createPacedLimiter();
     const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });
     for (const at of range(100)) call(`in flight ${at}`);
-    const before = heapUsed();
+    const before = await settledHeapUsed();
     withHeapLimit(40e6, () => {
       for (const at of range(20_000)) call(`user:${at}`);
     });
     assert.ok(events.shed > 0);
+
+    // The test's store remembers every key, which is not the limiter's memory.
+    seen.clear();
     // The test runner tracks every promise, and frees settled ones a little later.
     await eventually(
       () => assert.ok(heapUsed() - before < 10e6, `${heapUsed() - before} bytes`),
