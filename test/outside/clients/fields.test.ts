@@ -137,7 +137,7 @@ test("every field arrives over the Redis protocol, in the order of its page", as
 
 /** A thin client keeps these fields of a reservation private, and its settlement has no decision. */
 const OMITTED_IF_THIN = {
-  reserve: "id requests ttlMs permitTtlMs restMs stepUnits stepUs provisional".split(" "),
+  reserve: "id requests ttlMs permitTtlMs restMs stepUnits stepUs room provisional".split(" "),
   settle: [...Object.keys(results.decisionEntries), "parts"],
 };
 

@@ -169,6 +169,11 @@ export const usages = resource("UsageResponse", {
   usages: listOf(keyUsage, "One for each request, in their order"),
 });
 
+const room = resource("Room", {
+  jobs: count("How many more requests with the same cost fit, up to 256"),
+  gapUs: count("Microseconds that a leaky bucket keeps between two of them; 0 under other limits"),
+});
+
 export const reservation = resource(
   "Reservation",
   {
@@ -182,6 +187,9 @@ export const reservation = resource(
       count("Only for a denied `waiter`: after it, at most this many units pass every `stepUs`"),
     ),
     stepUs: v.optional(count("In microseconds. Absent if the limit has no known rate")),
+    room: v.optional(
+      listOf(room, "Only for an allowed `waiter`: the room for further jobs, for each request"),
+    ),
     provisional: v.optional(
       flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
     ),

@@ -1,15 +1,18 @@
 // The requests of this process that wait in schedule(). Each stands in the FIFO wait queue of one of its keys: the last
-// one that denied it. Only the head of a queue asks the limiter, so a key that is exhausted holds up no other key.
+// one that denied it. So a key that is exhausted holds up no other key. Only the head of a queue asks the limiter,
+// unless the limits have room for more (send-window.ts).
 // A list that moves on keeps its position in its earlier queues for a while. Otherwise it might never find all keys
 // free.
 
 import { LinkedList } from "../algorithms/linked-list.ts";
 import type { Decision } from "../decisions/decision.ts";
-import type { CheckRequest } from "../limiter.ts";
+import type { CheckRequest, ScheduleOptions } from "../limiter.ts";
 import { withResolvers } from "../platform/es2024.ts";
+import { IS_WORKER } from "../platform/node-module.ts";
 import type { Timer } from "../ports/timer.ts";
 import { Forecast, type Step } from "./forecast.ts";
 import { keyOfQueue } from "./queue-name.ts";
+import { type Reply, type Sender, SendWindow } from "./send-window.ts";
 
 /** A forecast visits each waiter, so a queue that moves fast gets the next one only after this time for each. */
 const FORECAST_PAUSE_US = 100;
@@ -22,6 +25,7 @@ export interface WaitQueue {
   readonly name: string;
   /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly waiters: LinkedList<Waiter>;
+  readonly window: SendWindow;
   /** Why the first one waits; undefined while it asks the limiter. */
   denial?: Decision | undefined;
   /** Follows from `denial`, and is valid only with it. */
@@ -35,11 +39,13 @@ export interface WaitQueue {
   tripUs: number;
 }
 
-export class Waiter {
+export class Waiter implements Sender {
   /** The names of its queues, by request. */
   readonly names: readonly string[];
   readonly arrival: number;
   requests: readonly CheckRequest[] = [];
+  isList = false;
+  ttl: ScheduleOptions["ttl"];
   /** The start and the end of its `maxWait`. */
   sinceUs = 0;
   untilUs = Number.POSITIVE_INFINITY;
@@ -48,6 +54,8 @@ export class Waiter {
   queue: WaitQueue | undefined;
   before: Waiter | undefined;
   after: Waiter | undefined;
+  /** Whether it waits for an answer of the limiter. */
+  isAsking = false;
   /** Whether `wake` was called since the last pause. */
   isWoken = false;
   /** For a list: the milliseconds for which each key has denied it. */
@@ -101,6 +109,49 @@ export class WaitQueues {
     return this.#queues.get(name)?.waiters.first;
   }
 
+  /**
+   * Moves a waiter to the queue that holds it up, if there is one.
+   * @returns when it may ask: at once, at a later time, or Infinity if it must wait to be woken.
+   */
+  lineUp(waiter: Waiter, nowUs: number): number {
+    const behind = waiter.names
+      .map((name) => this.#queues.get(name))
+      .filter((queue): queue is WaitQueue => queue !== undefined && hasEarlierHead(queue, waiter));
+
+    for (const queue of behind) {
+      const sendUs = findSendTimeUs(queue, waiter);
+      if (sendUs > nowUs) {
+        this.join(waiter, queue.name);
+        return sendUs;
+      }
+    }
+
+    this.join(waiter, (waiter.queue ?? behind[0])?.name ?? waiter.names[0]!);
+    return nowUs;
+  }
+
+  /** Makes the call of a waiter, and lets the next one follow if there is room. See SendWindow.ask(). */
+  async ask(waiter: Waiter, nowUs: number, call: () => Promise<Reply>): Promise<Reply | undefined> {
+    const { queue } = waiter;
+    if (queue === undefined) return call();
+
+    queue.denial = undefined;
+    // A Worker may cancel the request of any job without notice, so no job may depend on the call of another.
+    if (IS_WORKER) return call();
+
+    waiter.isAsking = true;
+    const reply = queue.window.ask(waiter, nowUs, call);
+
+    const next = findNextToAsk(queue);
+    if (next && findSendTimeUs(queue, next) < Number.POSITIVE_INFINITY) next.wake();
+
+    try {
+      return await reply;
+    } finally {
+      waiter.isAsking = false;
+    }
+  }
+
   /** Moves a waiter to its position in a queue. */
   join(waiter: Waiter, name: string): void {
     if (waiter.queue?.name === name) return;
@@ -152,11 +203,7 @@ export class WaitQueues {
    * Times the next call of a queue. A wait counts from the sending of a call, or each gap would grow by a round trip.
    * @returns the milliseconds until that call.
    */
-  timeNextCall(
-    first: Waiter,
-    answer: Decision,
-    { askedUs, nowUs }: { askedUs: number; nowUs: number },
-  ): number {
+  timeNextCall(first: Waiter, { answer, askedUs, answeredUs: nowUs }: Reply): number {
     const { queue } = first;
     if (!queue) return 0;
     const unitUs = queue.pace && nowUs < queue.pace.untilUs ? queue.pace.unitUs : 0;
@@ -204,7 +251,7 @@ export class WaitQueues {
     waiter.queue = undefined;
     this.size -= 1;
     if (queue.waiters.first === undefined) this.#close(queue);
-    else if (before === undefined) queue.waiters.first.wake();
+    else if (before === undefined) findNextToAsk(queue)?.wake();
   }
 
   /** Lets the head of each queue of these keys ask again; by default, of all keys. */
@@ -222,7 +269,15 @@ export class WaitQueues {
 
   #open(name: string): WaitQueue {
     const waiters = new LinkedList<Waiter>();
-    const queue = { name, waiters, nextForecastUs: 0, callUs: 0, tripUs: Number.POSITIVE_INFINITY };
+    const window = new SendWindow(name);
+    const queue = {
+      name,
+      waiters,
+      window,
+      nextForecastUs: 0,
+      callUs: 0,
+      tripUs: Number.POSITIVE_INFINITY,
+    };
     const key = keyOfQueue(name);
     this.#queues.set(name, queue);
     this.#byKey.set(key, [...(this.#byKey.get(key) ?? []), queue]);
@@ -236,6 +291,25 @@ export class WaitQueues {
     if (others.length > 0) this.#byKey.set(key, others);
     else this.#byKey.delete(key);
   }
+}
+
+function hasEarlierHead({ waiters }: WaitQueue, { arrival }: Waiter): boolean {
+  return waiters.first !== undefined && waiters.first.arrival < arrival;
+}
+
+/** Returns the first waiter of a queue that has no call in flight. */
+function findNextToAsk({ waiters }: WaitQueue): Waiter | undefined {
+  let waiter = waiters.first;
+  while (waiter?.isAsking) waiter = waiter.after;
+  return waiter;
+}
+
+/** Returns when a waiter may ask beside the earlier ones of a queue. It never passes one that has to wait. */
+function findSendTimeUs(queue: WaitQueue, waiter: Waiter): number {
+  const next = findNextToAsk(queue);
+  const isNext = next === undefined || next.arrival >= waiter.arrival;
+  if (!isNext || queue.denial !== undefined) return Number.POSITIVE_INFINITY;
+  return queue.window.findSendTimeUs(waiter);
 }
 
 /** @param canRenew wakes the first waiter instead, whose answer gives a new forecast. */
