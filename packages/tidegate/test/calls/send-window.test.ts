@@ -89,7 +89,7 @@ const JOBS: [name: string, limits: Limit[], requestsOf: (job: number) => Request
 for (const hasSlots of [false, true]) {
   describe(hasSlots ? "on a Cluster" : "on one server", () => {
     for (const [name, limits, requestsOf] of JOBS) {
-      test(`trap 85: 500 jobs start in order within 25 round trips, with ${name}`, async () => {
+      test(`500 jobs start in order within 25 round trips, with ${name}`, async () => {
         const { timer, started, schedule } = createWorkers(limits, { hasSlots });
 
         for (const job of range(500)) schedule(requestsOf(job));
@@ -144,6 +144,15 @@ for (const [name, limits, perSecond] of [
     assert.deepEqual(started, range(started.length));
   });
 }
+
+test("lists drain at the pace of their common key, wherever it stands in the list", async () => {
+  const { timer, started, schedule } = createWorkers([leakyBucket({ rate: "100/s", queue: 10 })]);
+
+  for (const job of range(100)) schedule([user(job), MAIL]);
+  await timer.advanceMs(1_150);
+
+  assert.deepEqual(started, range(100));
+});
 
 test("jobs keep their order if the network delays some calls, so that others come too early", async () => {
   const { timer, started, counts, schedule } = createWorkers(
