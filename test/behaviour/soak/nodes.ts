@@ -206,6 +206,7 @@ function creditPolicy(): object {
     timeout: "1s",
     onStoreFailure: "deny",
     limits: bucketOf(CREDIT_BUCKET.capacity, CREDIT_BUCKET.perSecond),
-    overrides: [{ key: "sum:*", limits: bucketOf(10_000, 1_000) }],
+    // This limit is long, so the soak meets both kinds of credit. A node earns its base credit at once.
+    overrides: [{ key: "sum:*", limits: bucketOf(100_000, 1_000) }],
   };
 }
