@@ -105,7 +105,7 @@ function describeOwn(policy: PolicyOptions, isDefault: boolean): string {
   const words = [
     ...(isDefault ? ["default"] : []),
     ...(coordination === undefined ? [] : [coordination]),
-    ...(maxOvershoot > 0 ? [`up to ${formatPercent(maxOvershoot)} over`] : []),
+    ...(maxOvershoot > 0 ? [`up to ${formatPercent(maxOvershoot)} over in the long run`] : []),
     ...(policy.minCredit
       ? [`a credit of at least ${formatNumber(policy.minCredit)} on each node`]
       : []),

@@ -72,8 +72,9 @@ test("the coordination and the maxOvershoot of a policy are printed", async () =
     assert.match(stdout, /api {3}10 per 1m\n +node {2}10 per 1m \(local\)\n/);
     assert.match(
       stdout,
-      /hot {3}burst of 10, refilled at 1\/s \(hybrid, up to 0\.5 % over, a credit of at least 5 on each node\)\n/,
+      /hot {3}burst of 10, refilled at 1\/s \(hybrid, up to 0\.5 % over in the long run, a credit/,
     );
+    assert.match(stdout, /, a credit of at least 5 on each node\)\n/);
   });
 });
 
