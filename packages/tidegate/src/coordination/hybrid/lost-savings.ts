@@ -89,7 +89,8 @@ export class LostSavings {
     if (saving >= MIN_SAVING) return;
 
     const percent = Math.floor(100 * saving);
-    const measured = `only ${percent} % of the store's work for the requests that it allowed in ${toMinutes(ageUs)} minutes.`;
+    const minutes = toMinutes(ageUs);
+    const measured = `only ${percent} % of the store's work for the requests that it allowed in ${minutes} minutes.`;
     this.#report(policy, "traffic", () => `${measured} ${explainLowSaving(sample, terms)}`);
   }
 
