@@ -9,7 +9,7 @@ import { createSchedule } from "../traffic/schedule.ts";
 const TRACE = new URL("../../traces/nasa.csv.gz", import.meta.url);
 
 export const NODES = 5;
-/** Under a long limit, a node earns its credit with time. So most runs start their nodes this long before the traffic. */
+/** Under a long limit, a node earns its credit with time. So the nodes start this long before the traffic. */
 export const UPTIME_MINUTES = 15;
 export const MINUTE_MS = 60_000;
 
