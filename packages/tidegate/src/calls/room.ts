@@ -26,7 +26,7 @@ export function measureRoom(parts: readonly CallPart[]): Room {
     if (decision === undefined || !isCounted(decision)) return { jobs: 0, gapUs: 0 };
     if (policy.shadow || cost === 0) continue;
 
-    // An exceeded soft limit has nothing left, but it denies nobody.
+    // An exceeded soft limit shows 0 left, although it denies nobody. The room of any other limit is then unknown.
     if (!decision.soft) jobs = Math.min(jobs, Math.floor(decision.remaining / cost));
     for (const limit of policy.limits) {
       if (limit.algorithm === "leaky-bucket") gapUs = Math.max(gapUs, cost * limit.wholeUs);

@@ -12,7 +12,7 @@ import { IS_WORKER } from "../platform/node-module.ts";
 import type { Timer } from "../ports/timer.ts";
 import { Forecast, type Step } from "./forecast.ts";
 import { keyOfQueue } from "./queue-name.ts";
-import { type Reply, type Sender, SendWindow } from "./send-window.ts";
+import { type QueuedJob, type Reply, SendWindow } from "./send-window.ts";
 
 /** A forecast visits each waiter, so a queue that moves fast gets the next one only after this time for each. */
 const FORECAST_PAUSE_US = 100;
@@ -26,7 +26,7 @@ export interface WaitQueue {
   /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly waiters: LinkedList<Waiter>;
   readonly window: SendWindow;
-  /** Why the first one waits; undefined while it asks the limiter. */
+  /** The last denial at this key; undefined once the first waiter asks again. */
   denial?: Decision | undefined;
   /** Follows from `denial`, and is valid only with it. */
   forecast?: Forecast | undefined;
@@ -39,7 +39,7 @@ export interface WaitQueue {
   tripUs: number;
 }
 
-export class Waiter implements Sender {
+export class Waiter implements QueuedJob {
   /** The names of its queues, by request. */
   readonly names: readonly string[];
   readonly arrival: number;
@@ -54,7 +54,7 @@ export class Waiter implements Sender {
   queue: WaitQueue | undefined;
   before: Waiter | undefined;
   after: Waiter | undefined;
-  /** Whether it waits for an answer of the limiter. */
+  /** Whether it has a call in the send window of its queue. */
   isAsking = false;
   /** Whether `wake` was called since the last pause. */
   isWoken = false;
@@ -256,8 +256,13 @@ export class WaitQueues {
 
   /** Lets the head of each queue of these keys ask again; by default, of all keys. */
   wake(keys: Iterable<string> = this.#byKey.keys()): void {
-    for (const key of keys)
-      for (const { waiters } of this.#byKey.get(key) ?? []) waiters.first!.wake();
+    for (const key of keys) {
+      for (const { waiters } of this.#byKey.get(key) ?? []) {
+        waiters.first!.wake();
+        // A call in flight may still bring a denial from before the change.
+        for (let next = waiters.first!.after; next?.isAsking; next = next.after) next.wake();
+      }
+    }
   }
 
   /** Whether one of a waiter's keys has several queues. */

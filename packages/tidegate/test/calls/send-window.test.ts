@@ -167,6 +167,27 @@ test("jobs keep their order if the network delays some calls, so that others com
   assert.deepEqual(started, range(60));
 });
 
+test("jobs with different costs start in order, although their answers overtake each other", async () => {
+  const { timer, started, schedule } = createWorkers([ROOMY_BUCKET], {
+    outboundMs: (call) => (call % 7 === 0 ? 18 : 10),
+  });
+
+  for (const job of range(200)) schedule({ ...MAIL, cost: 1 + (job % 2) });
+  await timer.advanceMs(400);
+
+  assert.deepEqual(started, range(200));
+});
+
+test("an invalid cost rejects its own job, and no other", async () => {
+  const { timer, started, schedule } = createWorkers([ROOMY_BUCKET]);
+
+  const jobs = range(12).map((job) => schedule({ ...MAIL, cost: job === 5 ? (null as never) : 1 }));
+  await assert.rejects(jobs[5]!, { code: "INVALID_REQUEST" });
+  await timer.advanceMs(120);
+
+  assert.deepEqual(started, range(12).toSpliced(5, 1));
+});
+
 test("small jobs do not pass a large one that the room cannot hold", async () => {
   const { timer, started, schedule } = createWorkers([
     tokenBucket({ capacity: 100, refill: "100/s" }),
