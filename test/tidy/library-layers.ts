@@ -132,6 +132,11 @@ export const LAYERS: readonly Layer[] = [
     may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
     packages: [],
   },
+  {
+    files: ["middleware/core/short-form.ts"],
+    may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/", "middleware/core/options.ts"],
+    packages: [],
+  },
   framework("express", ["express"]),
   framework("fastify", ["fastify"]),
   framework("fetch", []),

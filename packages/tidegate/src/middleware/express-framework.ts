@@ -10,10 +10,13 @@ export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   options: HEADER_OPTIONS,
   clientIp(req) {
     const trust: unknown = req.app?.get("trust proxy");
+    const isForwarded = Boolean(req.headers?.["x-forwarded-for"]);
+    // `ips` has the hops that Express accepted. It is empty if the setting names other proxies than this peer.
+    const isPeerTrusted = Boolean(trust) && req.ips?.length !== 0;
     return clientKey(req, {
       address: req.ip,
       trustsAll: trust === true,
-      ignoresProxy: !trust && req.headers["x-forwarded-for"] !== undefined,
+      ignoresProxy: isForwarded && !isPeerTrusted,
       isProxy() {
         const trusts: unknown = req.app?.get("trust proxy fn");
         return typeof trusts === "function" && trusts(req.ip, req.ips?.length);

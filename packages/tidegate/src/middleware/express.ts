@@ -6,9 +6,11 @@ import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
 import { EXPRESS } from "./express-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
+export type { RequestLimit, ShortForm } from "./core/short-form.ts";
 
 declare global {
   namespace Express {
@@ -63,6 +65,17 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     }
     follow(verdict, next, (decision) => onDenied(req, res, decision, next));
   };
+}
+
+/**
+ * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * app.use(limitRequests({ limit: 100, window: "1m" }));
+ */
+export function limitRequests(options: ShortForm<RateLimitOptions>): RequestHandler {
+  return rateLimit(toLongForm(options, EXPRESS.options));
 }
 
 /**

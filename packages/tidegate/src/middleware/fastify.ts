@@ -1,18 +1,22 @@
 // "tidegate/fastify": a plugin and a hook for Fastify.
 
-import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyInstance, FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
+import { emitWarning } from "../runtime/warnings.ts";
 import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
+import { reportOnce, type Warn } from "./core/misuse.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
 export type { Defaults, RouteOverride } from "./core/routes.ts";
+export type { RequestLimit, ShortForm } from "./core/short-form.ts";
 
 declare module "fastify" {
   interface FastifyRequest {
@@ -26,6 +30,7 @@ declare module "fastify" {
 }
 
 type Done = (error?: Error) => void;
+type Hook = (request: FastifyRequest, reply: FastifyReply, done: Done) => void;
 
 /** Options of `rateLimitHook()`, and of a route. */
 export interface RateLimitOptions<Name extends string = string>
@@ -47,7 +52,10 @@ const HOOKS = ["onRequest", "preValidation", "preHandler"] as const;
 /** Options of `rateLimit()`. Without `policy`, only routes that name one in `config.tidegate` are limited. */
 export interface PluginOptions<Name extends string = string>
   extends Defaults<RateLimitOptions<Name>> {
-  /** The hook that decides. Default "onRequest", which runs before the body is read. */
+  /**
+   * The hook that decides. Default "onRequest", which runs before the body is read and before the hooks of a route.
+   * The others run after a route's own hooks, such as its authentication, and do not count requests that those reject.
+   */
   readonly hook?: (typeof HOOKS)[number];
 }
 
@@ -61,30 +69,45 @@ export interface PluginOptions<Name extends string = string>
 export function rateLimit<Name extends string>(
   options: PluginOptions<Name>,
 ): FastifyPluginCallback {
-  if ("addHook" in Object(options)) {
-    const message = "rateLimit creates the plugin: write app.register(rateLimit(options))";
-    throw new TidegateError("INVALID_OPTION", message, { field: "rateLimit" });
-  }
+  rejectInstance("rateLimit", options);
   const { hook = "onRequest", ...defaults } = { ...options };
   validateWord("hook", hook, HOOKS);
   const hookOf = createRoutes(defaults, rateLimitHook<string>);
+
   const plugin: FastifyPluginCallback = (app, _options, ready) => {
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
-    const configOf = createConfigReader();
+
     // Checks the options of each route at start.
     app.addHook("onRoute", ({ config }) => void hookOf(config?.tidegate));
-    app.addHook(hook as "onRequest", (request, reply, done) => {
-      const limit = hookOf(configOf(request)?.tidegate);
-      if (limit === undefined) done();
-      else limit(request, reply, done);
-    });
+
+    const configOf = createConfigReader();
+    const limit: Hook = (request, reply, done) => {
+      const limitRoute = hookOf(configOf(request)?.tidegate);
+      if (limitRoute === undefined) done();
+      else limitRoute(request, reply, done);
+    };
+    if (hook === "onRequest") app.addHook(hook, limit);
+    else addAfterRouteHooks(app, { hook, limit, warn: defaults.onWarning ?? emitWarning });
     ready();
   };
+
   // Without "skip-override", the hooks would apply only inside the plugin.
   return Object.assign(plugin, {
     [Symbol.for("skip-override")]: true,
     [Symbol.for("fastify.display-name")]: "tidegate",
   });
+}
+
+/**
+ * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. It counts in memory, unless you pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * await app.register(limitRequests({ limit: 100, window: "1m" }));
+ */
+export function limitRequests(options: ShortForm<PluginOptions>): FastifyPluginCallback {
+  rejectInstance("limitRequests", options);
+  return rateLimit(toLongForm(options, [...FASTIFY.options, "hook"]));
 }
 
 /**
@@ -116,6 +139,49 @@ export function rateLimitHook<Name extends string>(
  */
 export function clientIp(request: FastifyRequest): string {
   return FASTIFY.clientIp(request);
+}
+
+/** Most plugins are registered as `app.register(plugin, options)`. That would pass the instance as our options. */
+function rejectInstance(name: string, options: unknown): void {
+  if (!("addHook" in Object(options))) return;
+
+  const message = `${name} creates the plugin: write app.register(${name}(options))`;
+  throw new TidegateError("INVALID_OPTION", message, { field: name });
+}
+
+/**
+ * Fastify runs the hooks of an instance before those of a route, so they cannot see the user whom a route
+ * authenticates. This appends `limit` to the hooks of each route instead.
+ */
+function addAfterRouteHooks(
+  app: FastifyInstance,
+  { hook, limit, warn }: { hook: "preValidation" | "preHandler"; limit: Hook; warn: Warn },
+): void {
+  const hasLimit = Symbol("the route has the hook of this plugin");
+  app.addHook("onRoute", (route) => {
+    // Routes may share their list of hooks and their config, so both are copied.
+    const hooks = [route[hook] ?? [], limit].flat();
+    Object.assign(route, { [hook]: hooks, config: { ...route.config, [hasLimit]: true } });
+  });
+
+  // Unknown paths have no route, and "onRoute" misses the routes that were added before the plugin had loaded.
+  const configOf = createConfigReader();
+  app.addHook(hook as "preHandler", (request, reply, done) => {
+    const config = configOf(request);
+    if (hasLimit in Object(config) || config?.tidegate === false) {
+      done();
+      return;
+    }
+
+    if (!request.is404) {
+      const message =
+        `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${hook} hooks run ` +
+        "after the limit, which therefore cannot see a user whom they authenticate. Write " +
+        "await app.register(...) before you add routes.";
+      reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", message);
+    }
+    limit(request, reply, done);
+  });
 }
 
 type RouteConfig = FastifyRequest["routeOptions"]["config"];

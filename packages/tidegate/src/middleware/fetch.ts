@@ -1,6 +1,8 @@
 // Limits any handler from Request to Response, on any runtime.
 
 import { requireFunction } from "./core/options.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
+import { WEB } from "./core/web-exchange.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
 /**
@@ -16,4 +18,19 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   requireFunction("handler", handler);
   return limitHandler<Input, Rest>(async (request, rest) => handler(request, ...rest), options);
+}
+
+/**
+ * The short form of `withRateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. Call it once, at start. It counts in memory, so on a serverless host, pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * export default { fetch: limitRequests(() => new Response("Hello"), { limit: 100, window: "1m" }) };
+ */
+export function limitRequests<Input extends Request, Rest extends unknown[]>(
+  handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
+  options: ShortForm<RateLimitOptions<string, Input, Rest>>,
+): (request: Input, ...rest: Rest) => Promise<Response> {
+  requireFunction("handler", handler);
+  return withRateLimit(handler, toLongForm(options, WEB.options));
 }

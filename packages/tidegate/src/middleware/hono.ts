@@ -6,6 +6,7 @@ import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
 import {
   CLIENT_GONE,
   denialResponse,
@@ -18,6 +19,7 @@ import {
 } from "./core/web-exchange.ts";
 
 export type { KeyFunction } from "./core/options.ts";
+export type { RequestLimit, ShortForm } from "./core/short-form.ts";
 export type { WebOutcome } from "./core/web-exchange.ts";
 
 declare module "hono" {
@@ -88,6 +90,17 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       throw error;
     }
   };
+}
+
+/**
+ * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * app.use(limitRequests({ limit: 100, window: "1m" }));
+ */
+export function limitRequests(options: ShortForm<RateLimitOptions>): MiddlewareHandler {
+  return rateLimit(toLongForm(options, HONO.options));
 }
 
 function findWorkerContext(c: Context): unknown {

@@ -13,9 +13,11 @@ import {
   type ProxyOptions,
 } from "./core/options.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
 import { visitOf } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options.ts";
+export type { RequestLimit, ShortForm } from "./core/short-form.ts";
 
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>
@@ -61,6 +63,19 @@ export function rateLimit<Name extends string>(
       throw error;
     }
   };
+}
+
+/**
+ * The short form of `rateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. Call it once, at start. It counts in memory, unless you pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * app.use(limitRequests({ limit: 100, window: "1m" }));
+ */
+export function limitRequests(
+  options: ShortForm<RateLimitOptions>,
+): Middleware<{ rateLimit?: Decision }> {
+  return rateLimit(toLongForm(options, KOA.options));
 }
 
 /** Koa's error handler removes all headers. `error.headers` would survive, but requests may share one error. */

@@ -12,6 +12,7 @@ import {
   Inject,
   type ModuleMetadata,
   SetMetadata,
+  type Type,
 } from "@nestjs/common";
 import {
   APP_GUARD,
@@ -25,7 +26,7 @@ import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { denialPage, PAGE_HEADERS, wantsPage } from "./core/denial-page.ts";
 import { type Framework, Guard, PROCEED } from "./core/guard.ts";
-import { reportOnce } from "./core/misuse.ts";
+import { reportOnce, type Warn } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
 import { denialProblem } from "./core/problem-details.ts";
 import type { RefundWhen } from "./core/refund-when.ts";
@@ -59,12 +60,19 @@ export type ModuleOptions<Name extends string = string> = Defaults<RateLimitOpti
 
 /** Option of `forRoot()` and `forRootAsync()`. */
 export interface GuardPlacement {
-  /** Default true: the guard runs for all routes. False: place it yourself, `@UseGuards(Auth, RateLimitGuard)`. */
+  /**
+   * Default true: the guard runs for all routes, before the guards of their controllers. False: only routes with
+   * `@UseGuards(Auth, RateLimitGuard)` are limited, and the start warns about `@RateLimit()` on any other route.
+   */
   readonly globalGuard?: boolean;
 }
 
 const ROUTE = "tidegate:route";
 const LIMITS = "tidegate:limits";
+
+/** The keys of the metadata that Nest writes for `@UseGuards()`, and for a route such as `@Get()`. */
+const NEST_GUARDS = "__guards__";
+const NEST_PATH = "path";
 
 /**
  * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
@@ -148,7 +156,18 @@ export class RateLimitModule {
       async useFactory(modules, config: ApplicationConfig, ...injected) {
         // Nest tries the first filter last. As an APP_FILTER, this one would hide those of the application.
         config.addGlobalFilter(new PageFilter());
-        return createLimits(await useFactory(...injected), modules);
+
+        const defaults = await useFactory(...injected);
+        const controllers = findControllers(modules);
+        return {
+          ...createLimits(defaults, controllers),
+          // Only then are the application's own global guards known, which may include ours.
+          onApplicationBootstrap() {
+            if (globalGuard) return;
+            const warn = defaults.onWarning ?? emitWarning;
+            reportMissingGuards(controllers, config.getGlobalGuards(), warn);
+          },
+        };
       },
     };
     const guards = validateFlag("globalGuard", globalGuard)
@@ -170,7 +189,13 @@ export class RateLimitModule {
  * anonymous callers. It reads `request.ip`, and so follows the proxy setting of Express or Fastify.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
- * RateLimitModule.forRoot({ limiter, policy: "api", key: (request) => request.user?.id ?? clientIp(request) });
+ * // A global guard would run before the user is known. Write `@UseGuards(Auth, RateLimitGuard)` on the routes.
+ * RateLimitModule.forRoot({
+ *   limiter,
+ *   policy: "api",
+ *   globalGuard: false,
+ *   key: (request) => request.user?.id ?? clientIp(request),
+ * });
  */
 export function clientIp(request: object): string {
   return platformOf(request).clientIp(request);
@@ -187,19 +212,63 @@ const NEST: Framework<object, unknown> = {
   publish: (request, ...rest) => platformOf(request).publish!(request, ...rest),
 };
 
-function createLimits(defaults: ModuleOptions, modules: ModulesContainer): CanActivate {
+/** The classes of all controllers, each with its methods. */
+type Controllers = readonly { readonly controller: Type; readonly methods: readonly Method[] }[];
+type Method = () => unknown;
+
+function findControllers(modules: ModulesContainer): Controllers {
+  const wrappers = [...modules.values()].flatMap(({ controllers }) => [...controllers.values()]);
+  return wrappers.map(({ metatype }) => {
+    const controller = metatype as Type;
+    const names = new MetadataScanner().getAllMethodNames(controller.prototype);
+    return { controller, methods: names.map((name) => controller.prototype[name]) };
+  });
+}
+
+/** With `globalGuard: false`, neither `@RateLimit()` nor the module has an effect on a route that lacks the guard. */
+function reportMissingGuards(controllers: Controllers, globalGuards: unknown[], warn: Warn): void {
+  if (globalGuards.some(isRateLimitGuard)) return;
+
+  const reflector = new Reflector();
+  const hasGuard = (target: Type | Method) =>
+    reflector.get<unknown[] | undefined>(NEST_GUARDS, target)?.some(isRateLimitGuard);
+  const unguarded: string[] = [];
+  let isGuardUsed = false;
+  for (const { controller, methods } of controllers) {
+    const routes = methods.filter((method) => reflector.get(NEST_PATH, method) !== undefined);
+    for (const route of routes) {
+      if (hasGuard(route) || hasGuard(controller)) {
+        isGuardUsed = true;
+      } else if (reflector.getAllAndOverride(ROUTE, [route, controller])) {
+        unguarded.push(`${controller.name}.${route.name}`);
+      }
+    }
+  }
+  if (isGuardUsed && unguarded.length === 0) return;
+
+  const problem =
+    unguarded.length > 0
+      ? `These routes have @RateLimit(), but no limit: ${unguarded.join(", ")}.`
+      : "No route has a limit.";
+  const message = `${problem} With globalGuard: false, each route or its controller needs @UseGuards(RateLimitGuard).`;
+  reportOnce(warn, "TIDEGATE_GUARD_MISSING", message, problem);
+}
+
+/** Nest takes a guard as a class or as an instance. */
+function isRateLimitGuard(guard: unknown): boolean {
+  const instance = typeof guard === "function" ? guard.prototype : guard;
+  return guard === RateLimitGuard || instance instanceof RateLimitGuard;
+}
+
+function createLimits(defaults: ModuleOptions, controllers: Controllers): CanActivate {
   const limitOf = createRoutes(defaults, createLimit);
   const reflector = new Reflector();
+
   // Checks the options of each decorator at start.
-  for (const { metatype } of [...modules.values()].flatMap(({ controllers }) => [
-    ...controllers.values(),
-  ])) {
-    const { prototype } = metatype!;
-    const methods = new MetadataScanner()
-      .getAllMethodNames(prototype)
-      .map((name) => prototype[name]);
-    for (const target of [metatype, ...methods]) limitOf(reflector.get(ROUTE, target));
+  for (const { controller, methods } of controllers) {
+    for (const target of [controller, ...methods]) limitOf(reflector.get(ROUTE, target));
   }
+
   return {
     canActivate(context) {
       const limit = limitOf(

@@ -2,9 +2,12 @@
 
 import { TidegateError } from "../errors.ts";
 import { requireFunction } from "./core/options.ts";
+import { type ShortForm, toLongForm } from "./core/short-form.ts";
+import { WEB } from "./core/web-exchange.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
 export type { KeyFunction } from "./core/options.ts";
+export type { RequestLimit, ShortForm } from "./core/short-form.ts";
 export type { WebOutcome } from "./core/web-exchange.ts";
 export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
 
@@ -33,6 +36,21 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
   }, options);
   if (options.key || options.ip || options.trustProxy) return limited;
   throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
+}
+
+/**
+ * The short form of `withRateLimit()`: allows each caller `limit` requests in a sliding `window`, with a limiter of its
+ * own. Call it once, at start. It counts in memory, so on a serverless host, pass a `store` and a `name`.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ * @example
+ * export const GET = limitRequests(() => new Response("Hello"), { limit: 100, window: "1m", trustProxy: 1 });
+ */
+export function limitRequests<Input extends Request, Rest extends unknown[]>(
+  handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
+  options: ShortForm<RateLimitOptions<string, Input, Rest>>,
+): (request: Input, ...rest: Rest) => Promise<Response> {
+  requireFunction("handler", handler);
+  return withRateLimit(handler, toLongForm(options, WEB.options));
 }
 
 /** Whether a proxy has returned nothing, NextResponse.next() or NextResponse.rewrite(). */

@@ -93,6 +93,7 @@ export function limitConnections<Name extends string>(
  * Limits the events of each socket: `io.on("connection", limitMessages(options))`. The sender of a denied event
  * receives `{ error: Denial, event }`: in its acknowledgement, or as the event "rate-limited". Permits and refunds
  * wait until the handler calls the acknowledgement, which it then receives even if the client asked for none.
+ * A client with the option `retries` always asks for one, so it must pass a callback to see a denial.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  * @example
  * io.on("connection", limitMessages({ limiter, policy: "api" }));
@@ -157,6 +158,7 @@ function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOu
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  * @example
+ * // Add it after the middleware that sets `userId`, or all users are counted by address.
  * io.use(limitConnections({ limiter, policy: "api", key: (socket) => socket.data.userId ?? clientIp(socket) }));
  */
 export function clientIp(source: Socket | SocketIoMessage): string {

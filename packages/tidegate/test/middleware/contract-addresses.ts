@@ -43,6 +43,19 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.match(warnings[0]!.message, adapter.proxySetting);
   });
 
+  it("warns once about X-Forwarded-For from a proxy that is not in the list", {
+    skip: adapter.hidesAddress,
+  }, async () => {
+    const codes: string[] = [];
+    const onWarning = ({ code }: { code: string }) => codes.push(code);
+    const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning }];
+    const server = await serve({ guards, trustProxy: ["10.0.0.0/8"] });
+
+    assert.equal(await keyOf(server, "203.0.113.7"), "127.0.0.1");
+    assert.equal(await keyOf(server, "203.0.113.8"), "127.0.0.1");
+    assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
+  });
+
   it("uses the address that one trusted proxy saw, as a prefix without a port", async () => {
     const { limiter } = createSetup();
     const warnings: string[] = [];

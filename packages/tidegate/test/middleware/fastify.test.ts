@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import Fastify, { type FastifyRequest } from "fastify";
 import { createLimiter, fixedWindow } from "tidegate";
-import { type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
+import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
-import { createSetup } from "./contract-setup.ts";
+import { createSetup, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
 const optionsOf = translator<RateLimitOptions>({
@@ -68,10 +68,50 @@ describe("rateLimit on Fastify", () => {
     const { limiter } = createSetup();
     const key = (request: FastifyRequest) => (request.body as { name: string }).name;
     const app = Fastify();
-    app.register(rateLimit({ limiter, policy: "api", key, hook: "preHandler" }));
+    await app.register(rateLimit({ limiter, policy: "api", key, hook: "preHandler" }));
     app.post("/", { preHandler: rateLimitHook({ limiter, policy: "login", key }) }, ok);
     const { headers } = await app.inject({ method: "POST", url: "/", payload: { name: "ada" } });
-    assert.equal(headers.ratelimit, '"api";r=2;t=10, "login";r=1;t=60');
+    assert.equal(headers.ratelimit, '"login";r=1;t=60, "api";r=2;t=10');
+  });
+
+  for (const hook of ["preValidation", "preHandler"] as const) {
+    it(`in ${hook}, counts the user whom a route's own hook authenticates`, async () => {
+      const users = new WeakMap<FastifyRequest, string>();
+      const authenticate = async (request: FastifyRequest) => void users.set(request, "ada");
+      const key = (request: FastifyRequest) => users.get(request) ?? clientIp(request);
+      const { limiter } = createSetup();
+      const codes: string[] = [];
+      const onWarning = ({ code }: { code: string }) => codes.push(code);
+      const app = Fastify();
+      await app.register(rateLimit({ limiter, policy: "api", key, hook, onWarning }));
+      const sharedOptions = { [hook]: [authenticate] };
+      app.get("/single", { [hook]: authenticate }, ok);
+      app.get("/first", sharedOptions, ok);
+      app.register(async (child) => child.get("/", sharedOptions, ok), { prefix: "/child" });
+      app.get("/health", { config: { tidegate: false } }, ok);
+      const send = async (url: string, method: "GET" | "HEAD" = "GET") =>
+        (await app.inject({ method, url })).headers.ratelimit;
+
+      assert.match(String(await send("/single")), /^"api";r=2;/);
+      assert.match(String(await send("/first", "HEAD")), /^"api";r=1;/);
+      assert.match(String(await send("/child/")), /^"api";r=0;/);
+      assert.equal(await remaining(limiter, "api", "ada"), 0);
+      assert.equal(await send("/health"), undefined);
+      assert.match(String(await send("/unknown")), /^"api";r=2;/);
+      assert.deepEqual(codes, []);
+    });
+  }
+
+  it("in a later hook, limits a route that was added before the plugin loaded, and warns", async () => {
+    const codes: string[] = [];
+    const onWarning = ({ code }: { code: string }) => codes.push(code);
+    const { limiter } = createSetup();
+    const app = Fastify();
+    app.register(rateLimit({ limiter, policy: "login", hook: "preHandler", onWarning }));
+    app.get("/", ok);
+
+    for (const status of [200, 200, 429]) assert.equal((await app.inject("/")).statusCode, status);
+    assert.deepEqual(codes, ["TIDEGATE_ROUTE_BEFORE_PLUGIN"]);
   });
 
   it("rejects an address that the application has set, if it is no IP address", async () => {

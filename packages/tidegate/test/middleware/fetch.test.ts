@@ -87,4 +87,20 @@ describe("withRateLimit", () => {
       field: "trustProxy",
     });
   });
+
+  it("warns if the option ip returns an address that X-Forwarded-For lacks", async () => {
+    const codes: string[] = [];
+    const handler = withRateLimit((seen, _ip: string) => new Response(decisionOf(seen)!.key), {
+      limiter: createSetup().limiter,
+      policy: "api",
+      ip: (_request, address) => address,
+      onWarning: ({ code }) => codes.push(code),
+    });
+    const headers = { "x-forwarded-for": "203.0.113.7, 198.51.100.1" };
+    const keyOf = async (ip: string) => (await handler(request({ headers }), ip)).text();
+
+    assert.deepEqual([await keyOf("203.0.113.7"), codes], ["203.0.113.7", []]);
+    assert.equal(await keyOf("10.0.0.7"), "10.0.0.7");
+    assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
+  });
 });

@@ -14,7 +14,7 @@ import {
   Res,
   UseGuards,
 } from "@nestjs/common";
-import { APP_FILTER } from "@nestjs/core";
+import { APP_FILTER, APP_GUARD } from "@nestjs/core";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
 import type { Request, Response } from "express";
@@ -148,6 +148,49 @@ describe("RateLimitModule", () => {
     });
     assert.equal((await decide("/guarded")).key, "ada");
     assert.deepEqual(await decide("/free"), {});
+  });
+
+  describe("with globalGuard: false", () => {
+    const login = RateLimit({ policy: "login" });
+    const guard = UseGuards(RateLimitGuard);
+
+    async function findWarnings(metadata: ModuleMetadata): Promise<string[]> {
+      const messages: string[] = [];
+      const module = RateLimitModule.forRoot({
+        limiter: createSetup().limiter,
+        policy: "api",
+        globalGuard: false,
+        onWarning: ({ code, message }) => messages.push(`${code} ${message}`),
+      });
+      await (await createApplication({ ...metadata, imports: [module] })).init();
+      return messages;
+    }
+
+    it("names the routes that have the decorator but no guard, at start", async () => {
+      const controllers = [
+        createController({ logIn: [login], guarded: [login, guard], free: [] }),
+        createController({ inherited: [], exempt: [RateLimit(false)] }, login),
+        createController({ inGuardedController: [login] }, guard),
+      ];
+      assert.match(
+        (await findWarnings({ controllers })).join("\n"),
+        /^TIDEGATE_GUARD_MISSING .*: Routes\.logIn, Routes\.inherited\. .*UseGuards\(RateLimitGuard\)\.$/,
+      );
+    });
+
+    it("warns if no route has the guard", async () => {
+      const controllers = [createController({ free: [] })];
+      assert.match((await findWarnings({ controllers })).join(), /No route has a limit/);
+    });
+
+    it("does not warn if the application places the guard, on routes or globally", async () => {
+      const guarded = [createController({ logIn: [login, guard], free: [] })];
+      assert.deepEqual(await findWarnings({ controllers: guarded }), []);
+
+      const controllers = [createController({ logIn: [login] })];
+      const providers = [{ provide: APP_GUARD, useExisting: RateLimitGuard }];
+      assert.deepEqual(await findWarnings({ controllers, providers }), []);
+    });
   });
 
   it("leaves the page of a denial to the application's exception filter", async (t) => {

@@ -15,6 +15,8 @@ export type MisuseCode =
   | "TIDEGATE_FORWARDED_FOR_IGNORED"
   | "TIDEGATE_PROXY_DENIED"
   | "TIDEGATE_NOT_HTTP"
+  | "TIDEGATE_GUARD_MISSING"
+  | "TIDEGATE_ROUTE_BEFORE_PLUGIN"
   | "TIDEGATE_MAX_PAUSE"
   | "TIDEGATE_NO_PRICE"
   | "TIDEGATE_NO_USAGE"
@@ -87,5 +89,5 @@ export function watchCreation<Request extends object>(
 
 const PER_REQUEST =
   "The rate limit middleware is created for every request: each of several identical requests got a new one. If " +
-  "createLimiter() is called there too, every request starts with the full limit, and none is ever denied. Create " +
-  "both once, when the application starts.";
+  "createLimiter() or limitRequests() is called there, every request starts with the full limit, and none is ever " +
+  "denied. Create the limiter and the middleware once, when the application starts.";

@@ -4,7 +4,7 @@ import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Cost, Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
 import { MAX_UNITS, optionError, validateOptions } from "../../options/options.ts";
-import { type FieldName, show } from "../../options/problem.ts";
+import { type FieldName, invalid, show } from "../../options/problem.ts";
 import { type TrustedProxies, validateTrustProxy } from "../../options/trusted-proxies.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
@@ -91,7 +91,7 @@ export interface MiddlewareSettings {
 }
 
 const CALLBACKS = ["skip", "onDenied", "onWarning"];
-const COMMON = ["limiter", "policy", ...PER_POLICY, "ipv6Prefix", ...CALLBACKS];
+export const COMMON_OPTIONS = ["limiter", "policy", ...PER_POLICY, "ipv6Prefix", ...CALLBACKS];
 
 /**
  * Checks all options but `policy`.
@@ -102,7 +102,8 @@ export function validateSettings(
   options: Omit<AnyOptions<never>, "policy">,
   extraOptions: readonly string[],
 ): MiddlewareSettings {
-  validateOptions("rateLimit", options, [...COMMON, ...extraOptions]);
+  rejectShortForm(options);
+  validateOptions("rateLimit", options, [...COMMON_OPTIONS, ...extraOptions]);
   const { limiter, cost = 1, headers = extraOptions.includes("headers"), trustProxy = 0 } = options;
   const given: Partial<Limiter> | null | undefined = limiter;
   if (typeof given?.check !== "function" || typeof given.describe !== "function") {
@@ -133,6 +134,20 @@ export function validateSettings(
     trustProxy: validateTrustProxy(trustProxy),
     warn: options.onWarning ?? emitWarning,
   };
+}
+
+/** Other limiters take the numbers of a limit in their middleware. A suggestion of `limits` would mislead. */
+function rejectShortForm(options: unknown): void {
+  const field = ["limit", "window", "max", "windowMs"].find((name) => name in Object(options));
+  if (field === undefined) return;
+
+  throw invalid({
+    path: [field],
+    wrong: "is not an option of this middleware, which takes a limiter and a policy",
+    remedy:
+      "for one plain limit in Express, Fastify, Hono, Koa, Next.js or fetch, call " +
+      'limitRequests({ limit: 100, window: "1m" }); otherwise put the limit into a policy of createLimiter()',
+  });
 }
 
 /** Returns the option `policy`, or the result of its function, as a list. */

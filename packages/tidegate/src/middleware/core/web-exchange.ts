@@ -193,12 +193,11 @@ export function webKey(visitor: object, { request, server, ip }: WebClient): str
   // Only on Cloudflare: anywhere else, clients could set that header themselves.
   if (ip !== undefined || IS_WORKER) {
     const peer = ip === undefined ? request.headers.get("cf-connecting-ip") : ip();
-    // The platform's proxy always sends X-Forwarded-For, which deserves no warning.
-    return forwardedKey(
-      visitor,
-      peer,
-      visitOf(visitor)?.settings.trustProxy ? forwardedFor : undefined,
-    );
+    // A platform's proxy always sends X-Forwarded-For, which deserves no warning. But if the header lacks the address
+    // from `ip`, that address is probably a proxy's, as with getClientAddress() of SvelteKit behind nginx.
+    const isClientKnown = ip === undefined || forwardedFor?.includes(String(peer));
+    const usesHeader = visitOf(visitor)?.settings.trustProxy || !isClientKnown;
+    return forwardedKey(visitor, peer, usesHeader ? forwardedFor : undefined);
   }
   const known = server as Server | undefined;
   const peer =

@@ -1,0 +1,78 @@
+// Turns the options of `limitRequests()` into those of `rateLimit()`. No other file of the middlewares may import the
+// limiter, because applications that use tidegate-client would then have it in their bundle.
+
+import { slidingWindow } from "../../algorithms/sliding-window/definition.ts";
+import { createLimiter } from "../../create-limiter.ts";
+import type { Limiter } from "../../limiter.ts";
+import { optionError, validateName, validateOptions } from "../../options/options.ts";
+import { invalid } from "../../options/problem.ts";
+import type { Store } from "../../ports/handles.ts";
+import { isDevServer } from "../../runtime/host.ts";
+import { COMMON_OPTIONS } from "./options.ts";
+
+/** The limit of `limitRequests()`: one sliding window for each caller. */
+export interface RequestLimit {
+  /** Requests that a caller may send in one window. */
+  readonly limit: number;
+  /** A duration such as "60s" or "15m". A bare number is rejected. */
+  readonly window: string;
+  /** Shares the counts between processes, as redisStore() does. It needs a `name`. Default: memory of its own. */
+  readonly store?: Store | undefined;
+  /**
+   * The name of the policy, such as "login". Limits with the same name on one store share their counts, and a named
+   * limit keeps its counts if a dev server reloads it. Default: a name such as "100-per-1m", for the headers.
+   */
+  readonly name?: string;
+}
+
+/** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
+export type ShortForm<Options> = RequestLimit & Omit<Options, "limiter" | "policy" | "plan">;
+
+const LIMIT_OPTIONS = ["limit", "window", "store", "name"];
+const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
+
+/**
+ * Creates a limiter with one policy, and returns the options of a middleware that uses it.
+ * @param extraOptions names of the options that the framework has besides the common ones.
+ * @throws TidegateError INVALID_OPTION with the option's name.
+ */
+export function toLongForm<Options extends RequestLimit>(
+  options: Options,
+  extraOptions: readonly string[],
+): Omit<Options, keyof RequestLimit> & { limiter: Limiter; policy: string } {
+  validateShortForm(options, extraOptions);
+  const { limit, window, store, name, ...middlewareOptions } = options;
+
+  const limits = [slidingWindow({ limit, window })];
+  const policy = name ?? `${limit}-per-${window.replace(/\W/g, "_")}`;
+
+  // A dev server runs this call again after each edit, which would open one more connection to the store. Anywhere
+  // else, a second call is a second middleware, and may have another store.
+  const isReloaded = name !== undefined && isDevServer();
+  const singleton = isReloaded ? `limitRequests:${name}` : undefined;
+  const limiter = createLimiter<string>({ singleton, store, policies: { [policy]: { limits } } });
+
+  return { ...middlewareOptions, limiter, policy };
+}
+
+function validateShortForm(options: RequestLimit, extraOptions: readonly string[]): void {
+  const longFormOption = LONG_FORM_OPTIONS.find((field) => field in Object(options));
+  if (longFormOption !== undefined) {
+    throw invalid({
+      path: [longFormOption],
+      wrong: "is not an option of limitRequests(), which has one limit of its own",
+      remedy: "for policies and plans, pass a createLimiter() to rateLimit() or withRateLimit()",
+    });
+  }
+
+  const commonOptions = COMMON_OPTIONS.filter((field) => !LONG_FORM_OPTIONS.includes(field));
+  validateOptions("limitRequests", options, [...LIMIT_OPTIONS, ...commonOptions, ...extraOptions]);
+
+  if (options.name !== undefined) {
+    validateName("name", options.name);
+  } else if ("store" in options) {
+    // Also for `store: undefined`: if only production has a store, the mistake must still show in development.
+    const reason = "a store needs it to keep the counts of different limits apart";
+    throw optionError("name", 'a name such as "login"', options.name, reason);
+  }
+}

@@ -1,0 +1,138 @@
+// `limitRequests()` in every framework that has it.
+
+import assert from "node:assert/strict";
+import type { RequestListener, Server } from "node:http";
+import { describe, it, type TestContext } from "node:test";
+import { getRequestListener } from "@hono/node-server";
+import express from "express";
+import Fastify from "fastify";
+import { Hono } from "hono";
+import Koa from "koa";
+import { memoryStore } from "tidegate";
+import * as forExpress from "tidegate/express";
+import * as forFastify from "tidegate/fastify";
+import * as forFetch from "tidegate/fetch";
+import * as forHono from "tidegate/hono";
+import * as forKoa from "tidegate/koa";
+import * as forNext from "tidegate/next";
+import { listen } from "../adapter.ts";
+import { get } from "../contract-setup.ts";
+
+type Options = forExpress.RequestLimit & { key?: () => string; cost?: number };
+type CreateApplication = (options: Options) => Promise<RequestListener | Server>;
+
+const hello = () => new Response("Hello");
+
+const FRAMEWORKS: Record<string, CreateApplication> = {
+  Express: async (options) =>
+    express().use(forExpress.limitRequests(options), (_req, res) => res.end()),
+  async Fastify(options) {
+    const app = Fastify();
+    await app.register(forFastify.limitRequests({ ...options, hook: "preHandler" }));
+    await app.get("/", async () => "Hello").ready();
+    return app.server;
+  },
+  Hono: async (options) =>
+    getRequestListener(new Hono().use(forHono.limitRequests(options)).get("/", hello).fetch, {
+      overrideGlobalObjects: false,
+    }),
+  Koa: async (options) =>
+    new Koa()
+      .use(forKoa.limitRequests(options))
+      .use((ctx) => Object.assign(ctx, { body: "Hello" }))
+      .callback(),
+  fetch: async (options) =>
+    getRequestListener(forFetch.limitRequests(hello, options), { overrideGlobalObjects: false }),
+  "Next.js": async (options) =>
+    getRequestListener(forNext.limitRequests(hello, { ...options, trustProxy: 1 }), {
+      overrideGlobalObjects: false,
+    }),
+};
+
+for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
+  describe(`limitRequests in ${framework}`, () => {
+    /** Starts an application, and returns a function that sends it one request. */
+    async function start(t: TestContext, options: Options) {
+      const server = await listen(await createApplication(options));
+      t.after(server.close);
+      return () => get(server);
+    }
+
+    it("denies the requests above the limit, and names the limit in the headers", async (t) => {
+      const send = await start(t, { limit: 2, window: "1h" });
+      for (const expected of [200, 200, 429]) {
+        const { status, headers } = await send();
+        assert.equal(status, expected);
+        assert.equal(headers.get("ratelimit-policy"), '"2-per-1h";q=2;w=3600');
+      }
+    });
+
+    it("takes the other options of the middleware", async (t) => {
+      let user = "ada";
+      const send = await start(t, { limit: 2, window: "1.5h", cost: 2, key: () => user });
+      assert.deepEqual([(await send()).status, (await send()).status], [200, 429]);
+
+      user = "bob";
+      assert.equal((await send()).status, 200);
+    });
+
+    it("shares a count only between limits with the same store and name", async (t) => {
+      const store = memoryStore();
+      for (const [options, expected] of [
+        [{}, 200],
+        [{}, 200],
+        [{ store, name: "login" }, 200],
+        [{ store, name: "login" }, 429],
+        [{ store, name: "signup" }, 200],
+        [{ store: memoryStore(), name: "login" }, 200],
+      ] as const) {
+        const send = await start(t, { limit: 1, window: "1h", ...options });
+        assert.equal((await send()).status, expected);
+      }
+    });
+
+    it("keeps the count of a named limit if a dev server reloads it", async (t) => {
+      const { env } = process;
+      process.env = { ...env, NODE_ENV: "development" };
+      t.after(() => Object.assign(process, { env }));
+
+      for (const expected of [200, 429]) {
+        const send = await start(t, { limit: 1, window: "1h", name: `reloaded-${framework}` });
+        assert.equal((await send()).status, expected);
+      }
+    });
+
+    it("rejects wrong options at start, by their name", async () => {
+      for (const [options, field, message] of [
+        [{ store: memoryStore() }, "name", /keep the counts of different limits apart/],
+        [{ store: undefined }, "name", /a name such as "login"/],
+        [{ name: "log in" }, "name", /"log in"/],
+        [{ limit: undefined }, "limit", /got nothing/],
+        [{ window: 60_000 }, "window", /60000/],
+        [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"/],
+        [{ policy: "api" }, "policy", /rateLimit\(\)/],
+        [{ plan: "pro" }, "plan", /rateLimit\(\)/],
+      ] as [object, string, RegExp][]) {
+        const created = createApplication({ limit: 1, window: "1h", ...options });
+        await assert.rejects(created, { code: "INVALID_OPTION", field, message });
+      }
+    });
+  });
+}
+
+it("the long form points to limitRequests if it gets the numbers of a limit", () => {
+  const createMiddlewares = [
+    forExpress.rateLimit,
+    forFastify.rateLimit,
+    forFastify.rateLimitHook,
+    forHono.rateLimit,
+    forKoa.rateLimit,
+    (options: never) => forFetch.withRateLimit(hello, options),
+    (options: never) => forNext.withRateLimit(hello, options),
+  ];
+  for (const create of createMiddlewares) {
+    for (const options of [{ limit: 100 }, { windowMs: 60_000, max: 100 }]) {
+      assert.throws(() => create(options as never), /limitRequests\(\{ limit: 100/);
+    }
+  }
+});
