@@ -66,11 +66,6 @@ export function heldBody(held: Held): Held {
   return { ...requestsBody(requestsOf(held)), id, ttlMs };
 }
 
-/** The service takes no numbers: they could mean seconds or milliseconds. */
-export function durationBody(duration: string | number | undefined): string | undefined {
-  return typeof duration === "number" ? `${duration}ms` : duration;
-}
-
 export function listIn(body: RequestsBody): readonly CheckRequest[] {
   return "requests" in body ? body.requests : [body];
 }

@@ -9,9 +9,9 @@ import {
   runCall,
   validateCost,
 } from "tidegate/internal";
-import { MAX_RECORD_MS, messageOf } from "tidegate/internal/options";
+import { MAX_RECORD_MS, messageOf, rejectBareNumber } from "tidegate/internal/options";
 import type { Remote, RequestDenials } from "./remote.ts";
-import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
+import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";
 
 export function createReservations(
@@ -23,6 +23,7 @@ export function createReservations(
     reserve: (requests, options = {}, { maxQueueMs, ...hints } = {}) =>
       runCall("reserve", options, async () => {
         const { id, ttl, signal } = options;
+        rejectBareNumber("ttl", ttl);
         const asked = requestsBody(requests);
         const fallback = async (denials: RequestDenials): Promise<Reservation> => ({
           id: id ?? createSystemId(),
@@ -38,7 +39,7 @@ export function createReservations(
         const end = (held: Held, used?: number) => {
           if (id === undefined && held.ttlMs !== 0) calls.settle(held, used).catch(() => undefined);
         };
-        const body = { ...withId(asked, id), ttl: durationBody(ttl), ...hints, newId };
+        const body = { ...withId(asked, id), ttl, ...hints, newId };
         const late = async (granted: Reservation | undefined) => {
           const isUsed = (await answer.catch(() => undefined))?.allowed;
           end(granted ?? { ...asked, id: newId!, ttlMs: MAX_RECORD_MS }, isUsed ? undefined : 0);

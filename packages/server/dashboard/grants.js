@@ -21,7 +21,7 @@ export function GrantButton({ explanation: { policy, key, revision, definitions,
         </select>
       </label>
     </div>
-    <label>End of the billing period (optional)<input name="until" type="datetime-local" /></label>
+    <label>End of the billing period (optional)<input name="periodEnd" type="datetime-local" /></label>
     <p class="muted">The key gets these units on top of its limit, until the end of the present period.</p>`;
   const openForm = () => {
     // If the answer is lost, sending the form again must not grant twice.
@@ -38,7 +38,9 @@ export function GrantButton({ explanation: { policy, key, revision, definitions,
         id,
         units: Number(fields.get("units")),
         limit: fields.get("limit"),
-        until: fields.get("until") ? new Date(`${fields.get("until")}`).toISOString() : undefined,
+        periodEnd: fields.get("periodEnd")
+          ? new Date(`${fields.get("periodEnd")}`).toISOString()
+          : undefined,
       }),
     });
   };

@@ -111,7 +111,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "idTtl without unit",
     setting("idTtl: 60"),
-    '4:12: policies.api.idTtl must be a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d", got 60',
+    '4:12: policies.api.idTtl must be a duration with its unit, such as "60s" or "60ms", got 60',
   ],
   [
     "idTtl too long",

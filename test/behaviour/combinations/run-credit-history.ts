@@ -88,7 +88,7 @@ class CreditRunner {
       return frontend.check!(requests.length === 1 ? requests[0]! : requests, { id });
     }
 
-    const reservation = await frontend.reserve!(requests, { ttl: 20_000 });
+    const reservation = await frontend.reserve!(requests, { ttl: "20000ms" });
     if (reservation.allowed) {
       await frontend.settle!({ id: reservation.id, ttlMs: reservation.ttlMs, requests }, undefined);
     }

@@ -154,7 +154,7 @@ class Runner {
     const asked = oneOrList(requests);
     const answer: Answer & Partial<Held> = await (kind === "check"
       ? this.#call(kind, ask, (check) => check(asked, { id }))
-      : this.#call(kind, ask, (reserve) => reserve(asked, { id, ttl: RESERVE_MS })));
+      : this.#call(kind, ask, (reserve) => reserve(asked, { id, ttl: `${RESERVE_MS}ms` })));
     this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining, answer.retryAfterMs]));
     return answer;
   }
@@ -228,7 +228,7 @@ class Runner {
       schedule!(oneOrList(ask.requests), work, {
         retry,
         maxWait: retry ? "12s" : undefined,
-        ttl: RESERVE_MS,
+        ttl: `${RESERVE_MS}ms`,
       }),
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
@@ -314,7 +314,7 @@ class Runner {
       await this.#call(kind, call, (reset) => reset(request));
       this.#model.reset(request);
     } else if (kind === "block") {
-      await this.#call(kind, call, (block) => block(request, BLOCK_MS));
+      await this.#call(kind, call, (block) => block(request, `${BLOCK_MS}ms`));
       this.#model.block(request, BLOCK_MS);
     } else if (this.isExact || (this.#model.hasUsed(request) && !this.skipped.has(step))) {
       await this.#call("refund", call, (refund) => refund(request));

@@ -71,13 +71,12 @@ function httpFrontend(post: (path: string, body: object) => Promise<never>): Fro
     check: (requests, options) => post("check", { ...bodyOf(requests), ...options }),
     peek: (request) => post("peek", request),
     usage: (request) => post("usage", request).then(({ usages }) => usages[0]),
-    reserve: (requests, { id, ttl }) =>
-      post("reserve", { ...bodyOf(requests), id, ttl: `${ttl}ms` }),
+    reserve: (requests, { id, ttl }) => post("reserve", { ...bodyOf(requests), id, ttl }),
     settle: (held, used) => post("settle", { ...held, used }),
     extend: (held) => post("extend", held).then(({ extended }) => extended),
     refund: (request) => post("refund", request),
     reset: (request) => post("reset", request),
-    block: (request, ms) => post("block", { ...request, duration: `${ms}ms` }),
+    block: (request, duration) => post("block", { ...request, duration }),
   };
 }
 
@@ -113,7 +112,7 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
       const { decision, reservation } = await call("Reserve", {
         ...all(requests),
         id,
-        ttl_ms: ttl,
+        ttl_ms: Number.parseInt(ttl, 10),
       });
       const held = reservation as { id: string; ttl_ms: number };
       return { ...readDecision(decision as Fields), id: held.id, ttlMs: held.ttl_ms };
@@ -127,7 +126,8 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
       (await call("Extend", { reservation: reservationOf(held) })).extended === true,
     refund: (request) => call("Refund", one(request)),
     reset: (request) => call("Reset", request),
-    block: (request, ms) => call("Block", { ...request, duration_ms: ms }),
+    block: (request, duration) =>
+      call("Block", { ...request, duration_ms: Number.parseInt(duration, 10) }),
   };
 }
 
@@ -179,7 +179,7 @@ function respFrontend(redis: Redis): Frontend {
     peek: (request) => decide("TIDEGATE.PEEK", request),
     refund: (request) => decide("TIDEGATE.REFUND", request),
     reset: ({ policy, key }) => redis.call("TIDEGATE.RESET", policy, key),
-    block: ({ policy, key }, ms) => redis.call("TIDEGATE.BLOCK", policy, key, `${ms}ms`),
+    block: ({ policy, key }, duration) => redis.call("TIDEGATE.BLOCK", policy, key, duration),
   };
 }
 

@@ -126,14 +126,14 @@ async function tryCalls(
     peek: () => frontend.peek!(request),
     usage: () => frontend.usage!(key),
     async reserve() {
-      const { id } = await frontend.reserve!(requests, { id: options().id, ttl: 1_000 });
+      const { id } = await frontend.reserve!(requests, { id: options().id, ttl: "1000ms" });
       held = { id, requests: [requests].flat() };
     },
     extend: () => frontend.extend!(held!),
     settle: () => frontend.settle!(held!, 1),
     schedule: () => frontend.schedule!(requests, undefined, { retry: false }),
     refund: () => frontend.refund!(request),
-    block: () => frontend.block!(key, 1_000),
+    block: () => frontend.block!(key, "1000ms"),
     reset: () => frontend.reset!(frontend.can === undefined ? key : { policy: "web", key: "ann" }),
   };
   const tries = [];

@@ -18,13 +18,13 @@ export interface Frontend extends Partial<Pick<Limiter, "schedule">> {
   usage?(request: Request): Promise<Pick<KeyUsage, "limits" | "plan">>;
   reserve?(
     requests: Request | Request[],
-    options: { id?: string | undefined; ttl: number },
+    options: { id?: string | undefined; ttl: `${number}ms` },
   ): Promise<Answer & Pick<Reservation, "id" | "ttlMs">>;
   settle?(held: Held, used: Cost | undefined): Promise<{ readonly settled: boolean }>;
   extend?(held: Held): Promise<boolean>;
   refund?(request: Request): Promise<unknown>;
   reset?(request: Request): Promise<unknown>;
-  block?(request: Request, forMs: number): Promise<unknown>;
+  block?(request: Request, duration: `${number}ms`): Promise<unknown>;
 }
 
 export interface World {

@@ -299,7 +299,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
 
   test("a reservation can be settled until it expires, and counts in full afterwards", async () => {
     const { limiter, request, left } = limiterOf([tokenBucket({ capacity: 9, refill: "1/1d" })]);
-    const reservation = await limiter.reserve({ ...request, cost: 5 }, { ttl: 60 });
+    const reservation = await limiter.reserve({ ...request, cost: 5 }, { ttl: "60ms" });
     await eventually(async () => {
       assert.equal((await limiter.settle(reservation, 5)).settled, false);
     });

@@ -115,8 +115,8 @@ for (const kind of ["library", "client"]) {
       });
     }
 
-    for (const timeout of [0, 1]) {
-      test(`aborts a job after a timeout of ${timeout} ms, releases its permit and keeps its charge`, async (t) => {
+    for (const timeout of [0, "1ms"] as const) {
+      test(`aborts a job after a timeout of ${timeout}, releases its permit and keeps its charge`, async (t) => {
         const { limiter, timer, left, warnings } = await open(t, kind);
         const job = await start(limiter, [PERMIT, UNITS]);
         await limiter.close({ timeout });
@@ -133,7 +133,7 @@ for (const kind of ["library", "client"]) {
 
     test("ends at its timeout if a job awaits it", async (t) => {
       const { limiter, warnings } = await open(t, kind);
-      await limiter.schedule(PERMIT, () => limiter.close({ timeout: 1 }));
+      await limiter.schedule(PERMIT, () => limiter.close({ timeout: "1ms" }));
       assert.match(warnings[0]!.message, /1 job or request after 1 ms.*inside a job/);
     });
 

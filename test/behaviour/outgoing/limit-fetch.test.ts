@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createServer, type OutgoingHttpHeaders, type ServerResponse } from "node:http";
+import { Stream } from "node:stream";
 import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
 import OpenAI from "openai";
@@ -86,7 +87,7 @@ for (const kind of Object.keys(LIMITERS)) {
   describe(`permits of limitFetch: ${kind}`, { concurrency: true }, () => {
     for (const ending of ["read", "cancelled", "aborted", "cut", "never read"])
       test(`a permit is held until the body is ${ending}`, async (t) => {
-        const { fetch, url, received, holds } = await setUp(t, kind, { readTimeout: 1 });
+        const { fetch, url, received, holds } = await setUp(t, kind, { readTimeout: "1ms" });
         const abort = new AbortController();
         const pending = fetch(new Request(url), { signal: abort.signal });
         const served = await received(0);
@@ -284,12 +285,14 @@ describe("retries of limitFetch", { concurrency: true }, () => {
     body: new Blob(["x"]).stream(),
     duplex: "half" as const,
   });
+  const oldStream = new Stream() as unknown as string;
   const cases: [string, number, OutgoingHttpHeaders, number, RequestInit?][] = [
     ["GitHub's 403", 403, left(0, 1), 2],
     ["a 403 for a missing permission", 403, left(50), 1],
     ["a 503, which may have run", 503, { "Retry-After": 1 }, 1],
     ["a wait beyond maxWait", 429, { "Retry-After": 600 }, 1],
     ["a stream", 429, {}, 1, stream()],
+    ["an old stream of Node, as in form-data", 429, {}, 1, { method: "POST", body: oldStream }],
   ];
   for (const [name, status, headers, attempts, init] of cases)
     test(`${name}: ${attempts === 1 ? "no" : "a"} retry`, async (t) => {

@@ -171,7 +171,12 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const positions = Array.from({ length: FLEET_SIZE }, (_, position) => position);
     const reservations = await Promise.all(
       positions.map((position) => {
-        return fleet.call(position, "reserve", { policy: "contest", key, cost: 10, ttl: ttlMs });
+        return fleet.call(position, "reserve", {
+          policy: "contest",
+          key,
+          cost: 10,
+          ttl: `${ttlMs}ms`,
+        });
       }),
     );
     const answeredMs = await nowMs(redis.client);

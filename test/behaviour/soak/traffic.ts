@@ -138,7 +138,7 @@ export class Traffic {
   async #reserve(visit: Visit): Promise<void> {
     const request = this.#sumRequest(visit);
     const frontend = this.#frontendFor(visit, "reserve", [request]);
-    const reserve = () => frontend.reserve!(request, { ttl: TTL_MS });
+    const reserve = () => frontend.reserve!(request, { ttl: `${TTL_MS}ms` });
     const reservation = await this.#take(visit, frontend, [request], reserve);
     if (!reservation) return;
     const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
@@ -165,7 +165,7 @@ export class Traffic {
     if (kind === 0) {
       const request = requestOf("jobs");
       const frontend = this.#frontendFor(visit, "reserve", [request]);
-      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: TTL_MS }));
+      await this.#send(visit, frontend, () => frontend.reserve!(request, { ttl: `${TTL_MS}ms` }));
     } else if (kind === 3 && throttle) {
       const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "5/1s" }] as const;
       await this.#send(visit, throttle, () => throttle.check!({ ...requestOf("api"), limits }, {}));

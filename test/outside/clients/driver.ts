@@ -33,6 +33,8 @@ function fetchWith(files: Record<string, string | undefined>) {
   };
 }
 
+const withUnit = (ms: number | undefined) => (ms === undefined ? undefined : `${ms}ms`);
+
 // biome-ignore lint/suspicious/noExplicitAny: the table gives the fields.
 const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   async open({ timeoutMs, ca, cert, key, ...options }) {
@@ -48,9 +50,9 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   refund: (request) => client.refund(request),
   reset: ({ limit, previous, ...request }) => client.reset(request, { limit, previous }),
   unblock: (request) => client.unblock(request),
-  block: ({ durationMs, ...request }) => client.block(request, durationMs),
+  block: ({ durationMs, ...request }) => client.block(request, `${durationMs}ms`),
   async reserve({ ttlMs, ...request }) {
-    reservation = await client.reserve(request.requests ?? request, { ttl: ttlMs });
+    reservation = await client.reserve(request.requests ?? request, { ttl: withUnit(ttlMs) });
     return reservation;
   },
   settle: ({ used }) =>
@@ -64,7 +66,11 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
       finish: resolve,
       cancel: () => controller.abort(new Error("cancelled")),
     };
-    const options = { maxWait: maxWaitMs, ttl: ttlMs, signal: controller.signal };
+    const options = {
+      maxWait: maxWaitMs && withUnit(maxWaitMs),
+      ttl: withUnit(ttlMs),
+      signal: controller.signal,
+    };
     jobs.set(job, own);
     const work = (turn: Reservation) => {
       own.result = turn;
@@ -80,7 +86,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   cancel: async ({ job }) => jobs.get(job)!.cancel(),
   async close({ timeoutMs }) {
     isClosed = false;
-    client.close({ timeout: timeoutMs }).then(() => (isClosed = true));
+    client.close({ timeout: withUnit(timeoutMs) }).then(() => (isClosed = true));
   },
   closed: async () => ({ closed: isClosed }),
   async burst({ count, others = 0, ...request }) {

@@ -157,8 +157,12 @@ test("a grant on the page of a key reaches another service, and is undone there"
   await press(page, "Grant units");
   await page.getByRole("spinbutton", { name: "Units" }).fill("500");
   await page.getByLabel("End of the billing period").fill("2099-06-15T00:00");
+  await submit(page);
+  await see(page.getByRole("dialog"), /must be at most a month after/);
+  const nextWeek = new Date(Date.now() + 7 * 86_400_000).toISOString().slice(0, 10);
+  await page.getByLabel("End of the billing period").fill(`${nextWeek}T04:56`);
   await save(page);
-  await see(page, /2099.*; 500 left/);
+  await see(page, /4:56.*; 500 left/);
   await answers(true);
   await see(page, "1,001 of 1,500 used");
   await press(page.locator(".entry"), "Undo");

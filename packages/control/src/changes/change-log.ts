@@ -222,8 +222,9 @@ export function inOrder(a: Change, b: Change): number {
 }
 
 /** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
-export function endOf({ isSet, after }: Change): number {
-  return isSet ? untilOf(after as OverrideDefinition) : 0;
+export function endOf({ kind, isSet, after }: Change): number {
+  if (!isSet) return 0;
+  return kind === "grant" ? toMs((after as Grant).periodEnd) : untilOf(after as OverrideDefinition);
 }
 
 export function sizeOf(change: Change): number {

@@ -55,7 +55,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
     const isProxy = frontend.peek === undefined;
     await frontend.check!(next(isProxy ? "k" : "k\u009b\u2028\n"), {});
     if (!isProxy) await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, next(long)], {});
-    await frontend.reserve?.(next(long), { id: frontend.name, ttl: 1_000 });
+    await frontend.reserve?.(next(long), { id: frontend.name, ttl: "1000ms" });
     await frontend.peek?.({ policy: "web", key: "peek", cost: 3 });
   }
   close();

@@ -71,7 +71,7 @@ export const CALLS = {
   reserve: call("hold", reserveRequest, (limiter, { ttl, waiter, awaitsPermit, newId, ...input }) =>
     (limiter.reserve as HintedReserve)(
       oneOrList(input),
-      { id: input.id, ttl },
+      { id: input.id, ttl: ttl === undefined ? undefined : withUnit(ttl) },
       { waiter, awaitsPermit, newId },
     ),
   ),
@@ -91,9 +91,14 @@ export const CALLS = {
   ),
   unblock: call("reset", keyRequest, (limiter, request) => limiter.unblock(request)),
   block: call("block", blockRequest, (limiter, { duration, ...request }) =>
-    limiter.block(request, typeof duration === "number" ? `${Math.max(duration, 0)}ms` : duration),
+    limiter.block(request, withUnit(duration)),
   ),
 };
+
+/** Only gRPC passes a number, from a field whose name ends in `_ms`. The schemas of JSON reject one. */
+function withUnit(duration: string | number): string {
+  return typeof duration === "number" ? `${duration}ms` : duration;
+}
 
 /** A check without a promise. It returns undefined if memory cannot decide. */
 export const CHECK_NOW = call(CALLS.check.permission, checkRequest, (limiter, input) =>

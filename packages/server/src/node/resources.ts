@@ -2,6 +2,7 @@
 
 import type { Limit } from "tidegate";
 import { COORDINATIONS } from "tidegate/internal/options";
+import type { Grant } from "tidegate/internal/service";
 import { CHANGE_KINDS, type PolicyEdits } from "tidegate-control";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";
@@ -116,7 +117,7 @@ const grant = resource("Grant", {
   limit: text("Id of the calendar window"),
   units: count(),
   at: time(),
-  until: time("Its latest end, under any plan"),
+  periodEnd: time("Its latest end, under any plan"),
   period: optionalOf(
     v.strictObject({ per: text(), end: time() }),
     "The period of the window at the time of the grant",
@@ -125,7 +126,7 @@ const grant = resource("Grant", {
     v.unknown(),
     "The ids that the windows had, so that the grant can follow its own",
   ),
-});
+}) as v.GenericSchema<unknown, Grant>;
 
 const definition = v.union([policyDefinition, policyEdits, overrideDefinition, grant]);
 

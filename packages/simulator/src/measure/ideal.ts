@@ -33,7 +33,7 @@ export function createIdeal(
       decided(request, limiter.checkNow(toCheckRequest(request))!);
       return;
     }
-    void limiter.reserve(toCheckRequest(request), { ttl: backend.ttlMs }).then((reservation) => {
+    void limiter.reserve(toCheckRequest(request), { ttl: backend.ttl }).then((reservation) => {
       decided(request, reservation);
       if (!reservation.allowed) return;
       backend.serve(reservation, request.traffic, (use) => use(limiter));

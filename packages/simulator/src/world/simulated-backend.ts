@@ -26,9 +26,9 @@ export class SimulatedBackend {
     this.#random = createSeededRandom(seed, 7);
   }
 
-  /** The `ttl` of reservations, in milliseconds: longer than any work, and at most a day. */
-  get ttlMs(): number {
-    return Math.min(this.#options.longestUs / 1_000 + 3_600_000, 86_400_000);
+  /** The `ttl` of reservations: longer than any work, and at most a day. */
+  get ttl(): string {
+    return `${Math.min(this.#options.longestUs / 1_000 + 3_600_000, 86_400_000)}ms`;
   }
 
   /**

@@ -208,7 +208,7 @@ export class SimulatedNode {
     };
     this.#answer = undefined;
     const answer = backend
-      ? this.#limiter.reserve(asked, { ttl: backend.ttlMs })
+      ? this.#limiter.reserve(asked, { ttl: backend.ttl })
       : this.#limiter.check(asked);
     // A decision in memory is reported before `check` returns, so it needs no turn of the real event loop.
     if (this.#answer !== undefined && backend === undefined) {

@@ -1,6 +1,6 @@
 // The kinds of options that several algorithms have: units, durations and rates.
 
-import { parseLimitDuration } from "../options/duration.ts";
+import { parseDurationWithUnit } from "../options/duration.ts";
 import { MAX_UNITS, NONE_OR_UNLIMITED, optionError, positiveInteger } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
 import { NAME, NAME_OR_ID, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
@@ -41,7 +41,7 @@ export function unitsOption({
 export const DURATION: OptionRule<number> = {
   kind: "duration",
   required: true,
-  read: (field, value) => 1_000 * parseLimitDuration(field, value),
+  read: (field, value) => 1_000 * parseDurationWithUnit(field, value),
 };
 
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };

@@ -41,33 +41,51 @@ export function readGrant(
   options: GrantOptions,
   { earlier, lastLimits = target.limits, isAddedOnce }: KeyHistory,
 ): Grant {
-  validateOptions("grant", options, ["id", "units", "limit", "at", "until"]);
+  validateOptions("grant", options, ["id", "units", "limit", "at", "periodEnd"]);
   validateId(options.id ?? "");
   const units = positiveInteger("units", options.units, MAX_UNITS);
-  const atUs = readTime("at", options.at) ?? context.entries.clock.now();
-  const untilUs = readTime("until", options.until);
+  const nowUs = context.entries.clock.now();
+  const atUs = readTime("at", options.at) ?? nowUs;
+  const givenEndUs = readTime("periodEnd", options.periodEnd);
+
   const allSets = [lastLimits, ...limitSetsOf(entry.limits, entry.plans)];
   if (earlier) {
     validateRepeat(earlier, options, allSets);
     return earlier;
   }
+
   const at = formatInstant(atUs);
-  if (untilUs !== undefined && untilUs <= atUs)
-    throw optionError("until", `after the time of the grant, ${at}`, options.until);
+  if (givenEndUs !== undefined && givenEndUs <= atUs) {
+    throw optionError("periodEnd", `after the time of the grant, ${at}`, options.periodEnd);
+  }
+
+  // Applications add their saved grants after each restart. An expired one raises nothing, so it need not fit the
+  // plans, which may have changed since.
+  const isExpired = givenEndUs !== undefined && givenEndUs <= nowUs;
+  if (options.limit === undefined && !isExpired) {
+    rejectSeveralWindows(allSets);
+  }
 
   const { set, window } = findWindow(allSets, options.limit);
   const ofUnit = windowsOf(set).filter(({ unit }) => unit === window.unit);
   const granted = { limit: window.id, ids: ofUnit.map(idPairOf) };
+  const windowsIn = (sets: readonly LimitSet[]) =>
+    sets.flatMap((limits) => findGrantedWindow(limits, granted) ?? []);
+  if (givenEndUs !== undefined && !isExpired) {
+    rejectDistantEnd([window, ...windowsIn(allSets)], givenEndUs - atUs, options);
+  }
+
   // Without a known plan, the key's next request may bring any of them.
   const isPlanKnown = target.limits.plan !== undefined || target.limits.choice !== "";
-  const ends = (isPlanKnown ? [lastLimits, set] : allSets)
-    .flatMap((limits) => findGrantedWindow(limits, granted) ?? [])
-    .map((same) => findPeriodEnd(same, atUs));
+  const possibleWindows = windowsIn(isPlanKnown ? [lastLimits, set] : allSets);
+  const ends = possibleWindows.map((same) => findPeriodEnd(same, atUs));
+  const periodEnd = formatInstant(givenEndUs ?? Math.max(...ends));
+
   // An end in the window's next period would hand out the units twice.
   const latestUs = isAddedOnce ? findPeriodEnd(window, atUs) : Infinity;
-  const endUs = Math.min(findPeriodEnd(window, atUs, untilUs), latestUs);
+  const endUs = Math.min(findPeriodEnd(window, atUs, givenEndUs), latestUs);
   const period = { per: window.period, end: formatInstant(endUs) };
-  return { ...granted, units, at, period, until: formatInstant(untilUs ?? Math.max(...ends)) };
+  return { ...granted, units, at, period, periodEnd };
 }
 
 function readTime(field: string, value: GrantOptions["at"]): number | undefined {
@@ -78,10 +96,37 @@ function readTime(field: string, value: GrantOptions["at"]): number | undefined 
 }
 
 /** The caller's end replaces that of the calendar, unless it is too far away for one period of this window. */
-function findPeriodEnd(window: CalendarWindowLimit, atUs: number, untilUs = Infinity): number {
+function findPeriodEnd(window: CalendarWindowLimit, atUs: number, givenEndUs = Infinity): number {
+  if (givenEndUs - atUs <= longestPeriodUs(window)) return givenEndUs;
+  return window.calendar.boundariesAround(atUs)[2]!;
+}
+
+function longestPeriodUs({ period }: CalendarWindowLimit): number {
   // The end of summer time adds an hour.
-  const longestUs = (24 * DAYS_MAX[window.period] + 1) * HOUR_US;
-  return untilUs - atUs <= longestUs ? untilUs : window.calendar.boundariesAround(atUs)[2]!;
+  return (24 * DAYS_MAX[period] + 1) * HOUR_US;
+}
+
+/** Requests may bring any billing day, so a period can end at any time within its length, but no later. */
+function rejectDistantEnd(
+  windows: readonly CalendarWindowLimit[],
+  distanceUs: number,
+  { periodEnd }: GrantOptions,
+): void {
+  const longest = windows.reduce((a, b) => (longestPeriodUs(b) > longestPeriodUs(a) ? b : a));
+  if (distanceUs <= longestPeriodUs(longest)) return;
+
+  throw optionError(
+    "periodEnd",
+    `at most a ${longest.period} after the time of the grant`,
+    periodEnd,
+    "a grant lasts for one period of its limit, so pass the end of that period or leave it out",
+  );
+}
+
+/** The key may change its plan. Units that were bought for a month must not go to its daily window by default. */
+function rejectSeveralWindows(sets: readonly LimitSet[]): void {
+  if (sets.every((set) => windowsOf(set).length <= 1)) return;
+  throw limitError(sets, undefined, "the policy or a plan has several, so name the one to raise");
 }
 
 function validateRepeat(
@@ -99,26 +144,25 @@ function validateRepeat(
     throw taken(`this id has granted ${earlier.units} units of "${earlier.limit}"`);
 }
 
-/** Searches the lists of limits in their order. */
+/** Searches the lists of limits in their order. Without a name or id, it returns the first calendar window. */
 function findWindow(sets: readonly LimitSet[], wanted: string | undefined) {
-  const known = new Set<string>();
   for (const set of sets) {
-    const windows = windowsOf(set);
-    for (const window of windows) {
-      const name = set.names[set.limits.indexOf(window)]!;
-      const isOnly = windows.length === 1 && known.size === 0;
-      if (wanted === undefined ? isOnly : wanted === name || wanted === window.id)
-        return { set, window };
-      known.add(name);
-    }
+    const window = windowsOf(set).find(
+      (window) => wanted === undefined || wanted === nameIn(set, window) || wanted === window.id,
+    );
+    if (window) return { set, window };
   }
-  const choices = known.size > 0 ? `: ${joinWords([...known])}` : ", and the policy has none";
-  throw optionError(
-    "limit",
-    `a calendar window${choices}`,
-    wanted,
-    "to raise another kind of limit, use an override",
-  );
+  throw limitError(sets, wanted, "to raise another kind of limit, use an override");
+}
+
+function nameIn(set: LimitSet, window: LimitSet["limits"][number]): string {
+  return set.names[set.limits.indexOf(window)]!;
+}
+
+function limitError(sets: readonly LimitSet[], wanted: string | undefined, remedy: string) {
+  const names = new Set(sets.flatMap((set) => windowsOf(set).map((window) => nameIn(set, window))));
+  const choices = names.size > 0 ? `: ${joinWords([...names])}` : ", and the policy has none";
+  return optionError("limit", `a calendar window${choices}`, wanted, remedy);
 }
 
 /** See Limiter.addGrant(). */

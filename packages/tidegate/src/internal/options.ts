@@ -94,6 +94,7 @@ export {
   MAX_KEY_LENGTH,
   MAX_LIST_REQUESTS,
   type ReserveHints,
+  rejectBareNumber,
   requestError,
   type WaiterHint,
 } from "../policy/request.ts";

@@ -71,9 +71,18 @@ export function parseDuration(field: FieldName, value: unknown): number {
   throw optionError(field, EXPECTED, value, remark);
 }
 
-/** Parses the duration of a limit or of `blockFor`. It needs a unit, because other limiters take seconds here. */
-export function parseLimitDuration(field: FieldName, value: unknown): number {
-  const milliseconds = parseDuration(field, value);
+/**
+ * Parses a duration that needs its unit, because other limiters and languages take seconds in its place. Only short
+ * timeouts and intervals take a bare number, as JavaScript's timers do.
+ */
+export function parseDurationWithUnit(
+  field: FieldName,
+  value: unknown,
+  bounds?: DurationBounds,
+): number {
+  const milliseconds = bounds
+    ? validateDuration(field, value, bounds)
+    : parseDuration(field, value);
   if (typeof value === "number") throw optionError(field, suggestUnits(value), value);
   return milliseconds;
 }

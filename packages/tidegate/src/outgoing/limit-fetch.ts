@@ -4,7 +4,7 @@ import { untilAborted } from "../calls/abort.ts";
 import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
 import type { ByRequest } from "../middleware/core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
-import { MAX_WAIT_MS, validateDuration } from "../options/duration.ts";
+import { MAX_WAIT_MS, parseDurationWithUnit } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { copyFetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
@@ -52,7 +52,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
   const maxWaitMs =
     maxWait === 0 || maxWait === Number.POSITIVE_INFINITY
       ? maxWait
-      : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
+      : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
   const attempt = createAttempt(options);
   const send = (options.fetch ?? fetch) as typeof fetch;
 
@@ -107,7 +107,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
 /** Returns a function that waits for a turn and sends a call once. It resolves with the headers; the turn goes on. */
 function createAttempt(options: LimitFetchOptions) {
   const { limiter, readTimeout = "1m" } = options;
-  const timeoutMs = validateDuration("readTimeout", readTimeout, UP_TO_A_DAY);
+  const timeoutMs = parseDurationWithUnit("readTimeout", readTimeout, UP_TO_A_DAY);
   const pauses = new Pauses(options);
 
   return async function attempt(call: Call): Promise<Attempt> {
@@ -140,7 +140,7 @@ function createAttempt(options: LimitFetchOptions) {
         sent.end();
       }
     };
-    const maxWait = Number.isFinite(call.leftMs()) ? call.leftMs() : undefined;
+    const maxWait = toMaxWait(call.leftMs());
     const scheduled = limiter
       .schedule({ ...key, cost }, work, { maxWait, ...(signal && { signal }) })
       .then((turn) => {
@@ -151,9 +151,16 @@ function createAttempt(options: LimitFetchOptions) {
   };
 }
 
-/** A stream can be sent only once. */
+/** Converts the rest of a call's wait to the option of `schedule`. */
+function toMaxWait(leftMs: number): string | 0 | undefined {
+  if (leftMs === Number.POSITIVE_INFINITY) return undefined;
+  return leftMs === 0 ? 0 : `${leftMs}ms`;
+}
+
+/** A stream can be sent only once. Old streams of Node, such as those of the package form-data, only have `pipe`. */
 function isStream(body: unknown): boolean {
-  return isWebStream(body) || Symbol.asyncIterator in Object(body);
+  if (typeof body !== "object" || body === null) return false;
+  return isWebStream(body) || Symbol.asyncIterator in body || "pipe" in body;
 }
 
 function notSent(

@@ -17,10 +17,10 @@ export interface LimitFetchOptions<Name extends string = string> {
   readonly key: ByRequest<string, [request: Request]>;
   /** Units of the policy that each attempt takes. Default 1. */
   readonly cost?: ByRequest<Cost, [request: Request]>;
-  /** How long a call may wait for its turns, e.g. "30s" or milliseconds. Default: as long as a wait can help. */
-  readonly maxWait?: string | number;
+  /** How long a call may wait for its turns, e.g. "30s", or 0. Default: as long as a wait can help. */
+  readonly maxWait?: string | 0;
   /** The longest pause that a response can cause, up to "1d". Default "1h". */
-  readonly maxPause?: string | number;
+  readonly maxPause?: string;
   /** How often a call that the API denied is sent again, from 0 to 10. Default 2. */
   readonly retries?: number;
   /** A status besides 429 with which the API denies a call without running it, such as 503 for nginx. */
@@ -28,7 +28,7 @@ export interface LimitFetchOptions<Name extends string = string> {
   /** Reads the quota of an API with headers of its own. If it returns undefined, the common headers apply. */
   readonly readQuota?: (headers: Headers) => ApiQuota | undefined;
   /** A body of more than 1 MiB is cancelled, and its permit released, if nobody reads for this long. Default "1m". */
-  readonly readTimeout?: string | number;
+  readonly readTimeout?: string;
   /** Sends the requests. Default: the global `fetch` as it is now, so the result can replace it. */
   readonly fetch?: AnyFetch;
   /** Receives the errors of `block` and `readQuota`, which fail no call. Default: the console. */

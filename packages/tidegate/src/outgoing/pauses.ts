@@ -5,7 +5,7 @@ import { untilAborted } from "../calls/abort.ts";
 import type { KeyRequest, Limiter } from "../limiter.ts";
 import { reportError } from "../middleware/core/call-guard.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";
-import { validateDuration } from "../options/duration.ts";
+import { parseDurationWithUnit } from "../options/duration.ts";
 import { optionError } from "../options/options.ts";
 import { setNewest } from "../platform/collections.ts";
 import { withResolvers } from "../platform/es2024.ts";
@@ -71,7 +71,7 @@ export class Pauses {
 
   constructor(options: PauseOptions) {
     this.#options = options;
-    this.#maxPauseMs = validateDuration("maxPause", options.maxPause ?? "1h", UP_TO_A_DAY);
+    this.#maxPauseMs = parseDurationWithUnit("maxPause", options.maxPause ?? "1h", UP_TO_A_DAY);
     this.#traffic = states.get(options.limiter) ?? new Map();
     states.set(options.limiter, this.#traffic);
   }

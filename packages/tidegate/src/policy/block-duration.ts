@@ -1,10 +1,10 @@
 // Reads the duration of `block`. A length that the application chose applies in full. A time from the header of another
 // API has a bound, because one wrong header would otherwise stop all workers for years.
 
-import { MAX_DURATION_MS, readDuration, suggestUnits } from "../options/duration.ts";
+import { MAX_DURATION_MS, readDuration } from "../options/duration.ts";
 import { FIRST_UNIX_MS, readHeaderTime, roundWait, splitHeader } from "../options/header-time.ts";
 import { show } from "../options/problem.ts";
-import { requestError } from "./request.ts";
+import { rejectBareNumber, requestError } from "./request.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -17,9 +17,8 @@ export function readBlockMs(
   clock: { now(): number },
   warn: (warning: ReturnType<typeof shortened>) => void,
 ): number {
-  // Other limiters take seconds, so `60` probably means a minute.
-  if (typeof duration === "number" && duration > 0 && duration < 1_000)
-    throw requestError("duration", suggestUnits(duration), duration);
+  rejectBareNumber("duration", duration);
+
   const nowMs = clock.now() / 1_000;
   const lengthMs = readLength(duration);
   // Code that takes a Unix time for a wait arrives at the time since 1970.
@@ -36,10 +35,8 @@ export function readBlockMs(
   return Math.min(ms, DAY_MS);
 }
 
-/** Reads milliseconds, or a duration such as "30d". Returns NaN for anything else. */
+/** Reads a duration such as "30d". Returns NaN for anything else. */
 function readLength(duration: unknown): number {
-  if (duration === Number.POSITIVE_INFINITY) return MAX_DURATION_MS;
-  if (typeof duration === "number") return roundWait(duration);
   if (typeof duration !== "string" || HEADER_DURATION.test(duration)) return Number.NaN;
   // A computed wait may have a fraction, or be negative because its end has just passed.
   if (/^-?\d+(\.\d+)?ms$/.test(duration)) return roundWait(Number.parseFloat(duration));

@@ -14,15 +14,18 @@ export interface GrantOptions {
   readonly id: string;
   /** A whole number above 0. */
   readonly units: number;
-  /** The name or id of the calendar window. You can leave it out if the key has only one. */
+  /** The name or id of the calendar window. Required if the key, the policy or any plan has several. */
   readonly limit?: string | undefined;
   /** The grant is for the period that contains this time: ISO 8601, or milliseconds since the epoch. Default: now. */
   readonly at?: string | number | undefined;
   /**
    * The end of the key's billing period, in the same form. Default: that of the key's plan or, if neither the request
    * nor an override has one, the latest among all plans. A plan with shorter periods has the grant in only one of them.
+   *
+   * This is no expiry date: pass the `periodEnd` from `usage`. A date in the key's next period gives it the units again,
+   * and a date beyond the longest period of any plan is rejected.
    */
-  readonly until?: string | number | undefined;
+  readonly periodEnd?: string | number | undefined;
 }
 
 /** A webhook may be delivered again some days into the next period, so an id is remembered for a week longer. */
@@ -48,7 +51,7 @@ export class GrantTable {
   set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
     const grants = getOrCreate(this.#keys, nameOf(policy, key), () => new Map());
     if (grant === undefined) grants.delete(id);
-    else grants.set(id, { ...grant, atUs: toUs(grant.at), untilUs: toUs(grant.until) });
+    else grants.set(id, { ...grant, atUs: toUs(grant.at), periodEndUs: toUs(grant.periodEnd) });
     this.policies.add(policy);
     this.#dropSomeEnded(nowUs);
   }
@@ -74,8 +77,8 @@ export class GrantTable {
       const next = this.#keys.nextInTurn();
       if (next === undefined) continue;
       const [name, grants] = next;
-      for (const [id, { untilUs }] of grants)
-        if (untilUs + KEEP_ENDED_US < nowUs) grants.delete(id);
+      for (const [id, { periodEndUs }] of grants)
+        if (periodEndUs + KEEP_ENDED_US < nowUs) grants.delete(id);
       if (grants.size === 0) this.#keys.delete(name);
     }
   }

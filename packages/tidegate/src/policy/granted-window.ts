@@ -21,14 +21,14 @@ export interface Grant {
   /** The period of that window at the time of the grant. */
   readonly period?: { readonly per: string; readonly end: string };
   /** The latest end, under any plan. */
-  readonly until: string;
+  readonly periodEnd: string;
   /** A grant that was taken back only keeps its id in use. */
   readonly isUndone?: boolean;
 }
 
 export interface GrantEntry extends Grant {
   readonly atUs: number;
-  readonly untilUs: number;
+  readonly periodEndUs: number;
 }
 
 export const toUs = (time: string) => 1_000 * Date.parse(time);
@@ -59,7 +59,7 @@ const cachedWindows = memoize((set: LimitSet) =>
 
 /** Returns the index of the limit that a grant raises now, or -1. */
 export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): number {
-  if (grant.isUndone || nowUs >= grant.untilUs) return -1;
+  if (grant.isUndone || nowUs >= grant.periodEndUs) return -1;
   const window = cachedWindows(set)(grant);
   return window && isInPeriod(window, grant, nowUs) ? set.limits.indexOf(window) : -1;
 }

@@ -2,6 +2,7 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
+import { suggestUnits } from "../options/duration.ts";
 import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
@@ -264,4 +265,11 @@ export function requestError(
   remedy?: string,
 ): TidegateError {
   return invalid({ path: pathOf(field), expected, got: show(value), remedy }, "INVALID_REQUEST");
+}
+
+/** Rejects a duration such as 3600, which is an hour for other limiters and 3.6 seconds for JavaScript's timers. */
+export function rejectBareNumber(field: string, duration: unknown): void {
+  if (typeof duration === "number" && Number.isFinite(duration) && duration > 0) {
+    throw requestError(field, suggestUnits(duration), duration);
+  }
 }

@@ -74,8 +74,8 @@ const year = { ...quota, name: "yearly", per: "year" } as const;
 const billedOn = (startsOn: number) => ({ limits: [{ ...quota, startsOn }] });
 const [daily, monthly, yearly] = [{ plan: "day" }, { plan: "month" }, { plan: "year" }];
 
-// The grant is made on 30 January. A row has its request, its `until`, the later checks, and the days with the grant.
-for (const [name, asked, until, checked, days] of [
+// The grant is made on 30 January. A row has its request, its `periodEnd`, the later checks, and the days with the grant.
+for (const [name, asked, periodEnd, checked, days] of [
   ["an unknown plan that is daily", {}, undefined, daily, 1],
   ["an unknown plan that is monthly", {}, undefined, monthly, 2],
   ["an unknown plan that is yearly", {}, undefined, yearly, 336],
@@ -95,7 +95,7 @@ for (const [name, asked, until, checked, days] of [
       month: [quota],
       year: [year],
     });
-    limiter.addGrant({ ...request, ...asked }, { id: "a", units: 5, until });
+    limiter.addGrant({ ...request, ...asked }, { id: "a", units: 5, periodEnd });
     for (let passed = 0; passed < days + 35; passed += 1) {
       assert.equal(
         await limitNow({ ...checked, cost: 0 }),
@@ -105,6 +105,51 @@ for (const [name, asked, until, checked, days] of [
       clock.advanceMs(DAY_MS);
     }
   });
+
+// The grant is made on 30 January. A row has the plans, the `limit`, the latest possible end, and the longest period.
+for (const [name, plans, limit, latest, period] of [
+  ["a monthly limit", {}, undefined, "2027-03-02T01:00Z", "month"],
+  ["a limit that is yearly in a plan", { pro: [year] }, undefined, "2028-01-31T01:00Z", "year"],
+  ["a month beside a year", { pro: [quota, year] }, "quota", "2027-03-02T01:00Z", "month"],
+] as const) {
+  test(`a periodEnd more than a ${period} away is rejected for ${name}`, async () => {
+    const { limiter, limitNow } = prepare([quota], plans);
+    const add = (periodEnd: number) =>
+      limiter.addGrant(request, { id: "a", units: 5, limit, periodEnd });
+
+    assert.throws(() => add(Date.parse(latest) + 1), {
+      field: "periodEnd",
+      message: new RegExp(`at most a ${period} after the time of the grant`),
+    });
+    assert.equal(await limitNow(), 100);
+
+    add(Date.parse(latest));
+    assert.equal(await limitNow(), 105);
+  });
+}
+
+test("a grant needs a limit if any plan has several windows, whichever plan the key has", async () => {
+  const { clock, limiter } = prepare([day], { free: [day], paid: [day, quota] });
+  for (const plan of [undefined, "free", "paid"]) {
+    assert.throws(() => limiter.addGrant({ ...request, plan }, { id: "a", units: 5_000 }), {
+      field: "limit",
+      message: /daily or quota.*name the one to raise/,
+    });
+  }
+
+  limiter.addGrant(request, { id: "a", units: 5_000, limit: "quota" });
+  clock.advanceMs(DAY_MS);
+  const { limits } = await limiter.usage({ ...request, plan: "paid" });
+  assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 5_100 }]);
+});
+
+test("an expired grant can be added again, although the plans have changed since", async () => {
+  const { limiter } = prepare([day, quota]);
+  const ofYearlyPlan = { at: "2026-02-01T00:00Z", periodEnd: "2027-01-15T00:00Z" };
+  limiter.addGrant(request, { id: "a", units: 5, ...ofYearlyPlan });
+  const { limits } = await limiter.usage(request);
+  assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 100 }]);
+});
 
 test("a grant raises only the successor of its window", () => {
   const { limiter } = prepare([quota, day]);
@@ -128,7 +173,7 @@ test("a grant raises only the successor of its window", () => {
 
 test("grants that an earlier version has saved still apply", async () => {
   const { limiter, limitNow } = prepare([{ ...quota, unit: "tokens" }]);
-  const saved = { units: 5, at: "2027-01-02T00:00:00.000Z", until: "2027-02-01T00:00:00.000Z" };
+  const saved = { units: 5, at: "2027-01-02T00:00:00.000Z", periodEnd: "2027-02-01T00:00:00.000Z" };
   for (const limit of ["quota", "tokens/month"])
     contextOf(limiter).entries.setGrant({ ...request, id: limit }, { ...saved, limit });
   assert.equal(await limitNow(), 110);
@@ -152,7 +197,8 @@ test("a wrong grant is rejected with its field", () => {
     [{ units: 0 }, /units must be/],
     [{ id: "" }, /id must be/],
     [{ at: 1_800_000_000 }, /multiply seconds/],
-    [{ until: "2027-01-29T00:00Z" }, /until must be after the time of the grant/],
+    [{ periodEnd: "2027-01-29T00:00Z" }, /periodEnd must be after the time of the grant/],
+    [{ until: "2027-01-31T00:00Z" }, /unknown option "until"/],
     [{ at: "today" }, /at must be/],
   ] as const)
     assert.throws(

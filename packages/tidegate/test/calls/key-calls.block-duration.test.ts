@@ -13,6 +13,7 @@ import {
   tokenBucket,
   type Warning,
 } from "tidegate";
+import { limitFetch } from "../../src/outgoing/limit-fetch.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const request = { policy: "api", key: "k" };
@@ -33,26 +34,23 @@ function create(warnings: Warning[] = []) {
 }
 
 for (const [duration, ms] of [
-  [1_000 * 2.007, 2_007],
+  [`${1_000 * 2.007}ms`, 2_007],
   ["0.2ms", 1],
-  [1_000, 1_000],
   ["2.007", 2_007],
   ["2.0071", 2_008],
   ["2d", 172_800_000],
   ["720h", 30 * DAY_MS],
-  [21 * DAY_MS, 21 * DAY_MS],
+  [`${21 * DAY_MS}ms`, 21 * DAY_MS],
   ["36500d", 36_500 * DAY_MS],
-  [Number.POSITIVE_INFINITY, 36_500 * DAY_MS],
   ["86400", DAY_MS],
   ["2, 3, 2", 3_000],
   ["6m0s", 360_000],
   ["1.0005s", 1_001],
   [`${NOW_MS / 1_000 + 120}`, 120_000],
   [`${NOW_MS + 120_000}`, 120_000],
-  [NOW_MS + 120_000, 120_000],
   // The clients for Python and Go send a number in this form.
   [`${NOW_MS + 120_000}ms`, 120_000],
-  [NOW_MS - 1_000, 0],
+  [`${NOW_MS - 1_000}ms`, 0],
   ["0ms", 0],
   ["2026-10-21T09:30:00+02:00", 120_000],
   ["Wed, 21 Oct 2026 07:29:00 GMT, Wed, 21 Oct 2026 07:30:00 GMT", 120_000],
@@ -60,8 +58,6 @@ for (const [duration, ms] of [
   ["Wednesday, 21-Oct-26 07:30:00 GMT", 120_000],
   ["Wed Oct 21 07:30:00 2026", 120_000],
   ["0", 0],
-  [0, 0],
-  [-3, 0],
   ["-3ms", 0],
   [`${2 * DAY_MS + 0.5}ms`, 2 * DAY_MS + 1],
   ["Wed, 21 Oct 2026 07:27:00 GMT", 0],
@@ -80,8 +76,8 @@ for (const duration of [
   "9".repeat(30),
   "2083-01-01T00:00:00Z",
   "720h0m0s",
-  NOW_MS + 2 * DAY_MS,
-  1_000 * NOW_MS,
+  `${NOW_MS + 2 * DAY_MS}ms`,
+  `${1_000 * NOW_MS}ms`,
 ]) {
   test(`a block for ${inspect(duration)} is shortened to a day, with one warning`, async () => {
     const warnings: Warning[] = [];
@@ -105,25 +101,39 @@ test("a block without a valid time is rejected", async () => {
     "-1",
     "1,5",
     "2026-10-21T07:30:00",
+    0,
+    -3,
+    Number.POSITIVE_INFINITY,
     Number.NaN,
     null,
   ])
     await assert.rejects(create().block(request, duration as never), { field: "duration" });
 });
 
-test("a bare number below 1,000 is rejected as the duration of a block", async () => {
-  await assert.rejects(
-    create().block(request, 999),
-    /duration must be .* "999s" or "999ms", got 999/,
-  );
-  await create().block(request, "999ms");
-  await create().block(request, 1_000);
-});
+const calls: [string, string, (duration: string) => Promise<unknown>][] = [
+  ["block", "duration", (duration) => create().block(request, duration)],
+  ["reserve", "ttl", (ttl) => create().reserve(request, { ttl })],
+  ["schedule", "ttl", (ttl) => create().schedule(request, () => "done", { ttl })],
+  ["schedule", "maxWait", (maxWait) => create().schedule(request, undefined, { maxWait })],
+  ["close", "timeout", (timeout) => create().close({ timeout })],
+];
+for (const [call, field, use] of calls) {
+  test(`a bare number is rejected as the ${field} of ${call}`, async () => {
+    const message = new RegExp(`^${field} must be .* "3600s" or "3600ms", got 3600`);
+    await assert.rejects(use(3_600 as never), { field, message });
+    await use("3600ms");
+  });
+}
 
-test("any bare number is rejected as the duration of a limit or of blockFor", () => {
+test("any bare number is rejected as the duration of a limit, of a policy or of an outgoing call", () => {
   const limits = [fixedWindow({ limit: 1, window: "1s" })];
+  const outgoing = { limiter: create(), ...request };
   const uses: [string, (duration: string) => unknown][] = [
     ["blockFor", (blockFor) => create().setPolicy("api", { limits, blockFor })],
+    ["idTtl", (idTtl) => create().setPolicy("api", { limits, idTtl })],
+    ["maxWait", (maxWait) => limitFetch({ ...outgoing, maxWait })],
+    ["maxPause", (maxPause) => limitFetch({ ...outgoing, maxPause })],
+    ["readTimeout", (readTimeout) => limitFetch({ ...outgoing, readTimeout })],
     ["window", (window) => fixedWindow({ limit: 1, window })],
     ["window", (window) => slidingWindow({ limit: 1, window })],
     ["window", (window) => slidingLog({ limit: 1, window })],

@@ -91,7 +91,7 @@ test("settling again changes nothing, and reports that it is settled", async () 
 test("an unsettled reservation counts in full after its ttl", async () => {
   const { limiter, clock, left } = create(fixedWindow({ limit: 100, window: "1h" }));
   const late = await limiter.reserve({ ...a, cost: 40 }, { ttl: "1m" });
-  const soon = await limiter.reserve({ ...a, cost: 40 }, { ttl: 60_001 });
+  const soon = await limiter.reserve({ ...a, cost: 40 }, { ttl: "60001ms" });
   clock.advanceMs(60_000);
   const settlement = await limiter.settle(late, 0);
   assert.deepEqual([settlement.settled, settlement.remaining], [false, 20]);
@@ -103,14 +103,14 @@ test("an unsettled reservation counts in full after its ttl", async () => {
 
 test("the default ttl is a minute, and it can be up to a day", async () => {
   const { limiter } = create(fixedWindow({ limit: 100, window: "1h" }));
-  const ttlMs = async (ttl?: string | number) => {
+  const ttlMs = async (ttl?: string) => {
     return (await limiter.reserve(a, { ttl })).ttlMs;
   };
   assert.deepEqual(
-    [await ttlMs(), await ttlMs("30s"), await ttlMs(5), await ttlMs("1d")],
+    [await ttlMs(), await ttlMs("30s"), await ttlMs("5ms"), await ttlMs("1d")],
     [60_000, 30_000, 5, 86_400_000],
   );
-  for (const ttl of ["", "soon", "25h", 0, -5, 1.5, null, {}] as never[]) {
+  for (const ttl of ["", "soon", "25h", 0, -5, "1.5ms", null, {}] as never[]) {
     await assert.rejects(limiter.reserve(a, { ttl }), {
       code: "INVALID_REQUEST",
       field: "ttl",

@@ -220,7 +220,7 @@ test("a list holds up a key only for as long as it has waited for it", async () 
 test("maxWait denies at once if the wait is known to be longer, and else when it ends", async () => {
   const { timer, log, schedule } = create({ workMs: 1_000 });
   schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });
-  schedule("cdef", slots, { maxWait: 300 });
+  schedule("cdef", slots, { maxWait: "300ms" });
   await timer.advanceMs(5_000);
   schedule("g", { policy: "hour", key: "k" }, { maxWait: "1m" });
   await timer.advanceMs(1_000);
@@ -232,8 +232,8 @@ test("maxWait denies at once if the wait is known to be longer, and else when it
 test("a short maxWait ends behind a long one, and a turn that is too late is not taken", async () => {
   const { limiter, timer, log, schedule } = create();
   schedule("ab", { policy: "hour", key: "k" });
-  schedule("c", { policy: "hour", key: "k" }, { maxWait: 250 });
-  schedule("de", queue, { maxWait: 50 });
+  schedule("c", { policy: "hour", key: "k" }, { maxWait: "250ms" });
+  schedule("de", queue, { maxWait: "50ms" });
   await settled();
   assert.equal((await limiter.peek(queue)).delayMs, 100);
   await timer.advanceMs(1_000);
@@ -271,7 +271,7 @@ test("without retries, an abort ends the delay, and maxWait is rejected", async 
   await settled();
   assert.deepEqual([log, timer.size], [["a 0", "b gave up 50"], 0]);
   await assert.rejects(
-    limiter.schedule(queue, undefined, { retry: false, maxWait: 5 }),
+    limiter.schedule(queue, undefined, { retry: false, maxWait: "5ms" }),
     /maxWait.*retry: false/,
   );
 });

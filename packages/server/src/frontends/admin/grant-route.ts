@@ -23,7 +23,7 @@ export async function addGrant(
     key,
     id = drawBytes(6).toString("hex"),
     ...options
-  }: { key: string; units: number; id?: string; limit?: string; until?: string },
+  }: { key: string; units: number; id?: string; limit?: string; periodEnd?: string },
 ): Promise<ChangeEntry> {
   const { name: policy } = findPolicy(call, call.name);
   const { limiter, control } = call.node;

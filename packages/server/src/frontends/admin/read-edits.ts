@@ -76,15 +76,17 @@ export const grantRequest = changeBody("GrantRequest", {
   key,
   units: whole(1, MAX_UNITS),
   limit: optional(line(200), {
-    description: "Name or id of the calendar window. Default: the only one",
+    description:
+      "Name or id of the calendar window. Required if the policy or any plan has several",
   }),
   id: optional(line(128), {
     description:
       "A key gets one grant for each id, so the request is safe to repeat until it is undone",
   }),
-  until: optional(line(64), {
+  periodEnd: optional(line(64), {
     description:
-      "The end of the key's billing period, such as `2027-02-15T00:00:00Z`. Default: by its plan",
+      "The end of the key's present billing period, such as `2027-02-15T00:00:00Z`. It is no expiry date, " +
+      "because a grant lasts for one period. Default: by its plan",
   }),
 });
 

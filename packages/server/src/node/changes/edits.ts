@@ -287,10 +287,10 @@ function summarize(
   const definition = value ?? written;
   if (definition === null) return "removed";
   if ("units" in definition) {
-    const { units, limit, until, period } = definition;
+    const { units, limit, periodEnd, period } = definition;
     const sooner =
-      period && period.end !== until ? ` (${period.end} if its period does not change)` : "";
-    return `${formatNumber(units)} more for "${limit}" until ${until}${sooner}`;
+      period && period.end !== periodEnd ? ` (${period.end} if its period does not change)` : "";
+    return `${formatNumber(units)} more for "${limit}" until ${periodEnd}${sooner}`;
   }
   if ("edits" in definition) return summarizeEdits(definition);
   const summary =

@@ -6,6 +6,8 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 
+const NEXT_WEEK = new Date(Date.now() + 7 * 86_400_000).toISOString().slice(0, 10);
+
 test("each admin command does its work, or exits with 2 and the remedy", async (context) => {
   const node = await startNode(context);
   const directory = temporaryFolder("admin");
@@ -45,7 +47,11 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ["grant paid a 500 --limit month --id 7 --reason r", /#12: .*500 more for "month" until 2/],
     ["grant paid a 500 --id 7 --reason r", /#12: /],
     ["explain paid a", /1,500 of 1,500 left.*Grants +500 more/s],
-    ["grant paid a 5 --until 2099-01-01T00:00Z --reason r", /until 2099.*; 1,505 left/],
+    ["grant paid a 5 --period-end 2099-01-01T00:00Z --reason r", /at most a month after/, 2],
+    [
+      `grant paid a 5 --period-end ${NEXT_WEEK}T12:00Z --reason r`,
+      RegExp(`${NEXT_WEEK}.*; 1,505 left`),
+    ],
     ["grant api a 500 --reason r", /calendar window, and the policy has none/, 2],
     ["block api a", /--reason/, 2],
     ["override set api a --limit 500 --reason r", /such as "token-bucket capacity/, 2],

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { ChangeLog } from "../../../../control/src/changes/change-log.ts";
+import { ChangeLog, endOf } from "../../../../control/src/changes/change-log.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/frontends/admin/admin-routes.ts";
 import { findChange } from "../../../src/node/changes/edits.ts";
@@ -208,9 +208,13 @@ test("a grant and an explanation use the plan of the key's last charge", async (
 
   // An end just after midnight must not give a daily plan the units again tomorrow.
   const midnight = /\((\S+) if/.exec(summary)![1]!;
-  const late = { key: "a", units: 5, until: midnight.replace("T00:00", "T00:30") };
-  const { after } = await admin.call("POST", "/policies/tiers/grants", late);
-  assert.partialDeepStrictEqual(after, { until: late.until, period: { end: midnight } });
+  const late = { key: "a", units: 5, periodEnd: midnight.replace("T00:00", "T00:30") };
+  const change = await admin.call("POST", "/policies/tiers/grants", late);
+  assert.partialDeepStrictEqual(change.after, {
+    periodEnd: late.periodEnd,
+    period: { end: midnight },
+  });
+  assert.equal(endOf({ ...change, wasSet: false, isSet: true }), Date.parse(late.periodEnd));
 });
 
 test("each kind of change survives a restart, and a damaged file stops the start", async (context) => {

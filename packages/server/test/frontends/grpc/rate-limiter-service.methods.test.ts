@@ -69,7 +69,7 @@ const CALLS: readonly (readonly [
   [
     "Reserve",
     { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
-    ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }, {}],
+    ["reserve", { ...A, cost: 5 }, { ttl: "30000ms", id: "mine" }, {}],
     RESERVED,
   ],
   ["Reserve", { requests: [A] }, ["reserve", [A], {}, {}], RESERVED],

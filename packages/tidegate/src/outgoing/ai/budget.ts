@@ -5,7 +5,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { reportError } from "../../middleware/core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
-import { validateDuration } from "../../options/duration.ts";
+import { parseDurationWithUnit } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
@@ -61,8 +61,12 @@ export class Budget {
     const { limiter, provider, maxWait = 0 } = options;
     if (provider && typeof provider !== "function")
       requirePauses(limiter, "provider", provider.policy);
-    this.#maxWaitMs = maxWait === 0 ? 0 : validateDuration("maxWait", maxWait, UP_TO_A_DAY);
-    this.#readTimeoutMs = validateDuration("readTimeout", options.readTimeout ?? "1m", UP_TO_A_DAY);
+    this.#maxWaitMs = maxWait === 0 ? 0 : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
+    this.#readTimeoutMs = parseDurationWithUnit(
+      "readTimeout",
+      options.readTimeout ?? "1m",
+      UP_TO_A_DAY,
+    );
   }
 
   /** Rejects only if the call's signal aborts. */
@@ -104,7 +108,7 @@ export class Budget {
   async #open(
     asked: Asked,
     account: BudgetKey | undefined,
-    maxWait: number,
+    maxWaitMs: number,
   ): Promise<Turn | DeniedCall> {
     const { limiter, budgets = [], prices } = this.#options;
     const { call, signal } = asked;
@@ -161,8 +165,8 @@ export class Budget {
       const costs = fit(wanted, describe());
       const requests = keys.map((key, index) => ({ ...key, cost: costs[index]! }));
       const run = (held: Reservation) => holdUntilEnd(held, costs);
-      const decision = await (maxWait
-        ? limiter.schedule(requests, run, { ...options, maxWait })
+      const decision = await (maxWaitMs
+        ? limiter.schedule(requests, run, { ...options, maxWait: `${maxWaitMs}ms` })
         : scheduleSoon(limiter, requests, run, options));
       if (decision.allowed) return decision;
       // `describe` may have shown a higher limit: an override was unknown, or a fallback has only a share.

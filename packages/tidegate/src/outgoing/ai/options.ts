@@ -80,11 +80,11 @@ export interface BudgetOptions<Name extends string = string> {
    */
   readonly unansweredCost?: "input" | "estimate";
   /** How long a call may wait for its turn, e.g. "30s". Default: it is denied at once. */
-  readonly maxWait?: string | number;
+  readonly maxWait?: string | 0;
   /** The longest pause that a response can cause for `provider`, up to "1d". Default "1h". */
-  readonly maxPause?: string | number;
+  readonly maxPause?: string;
   /** A response is ended if its buffer is full and nobody reads it for this long. Default "1m". */
-  readonly readTimeout?: string | number;
+  readonly readTimeout?: string;
   /** Receives the errors of the limiter and of your functions. Default: the console. */
   readonly onError?: (error: unknown) => void;
   /** Called once for each kind of call that is not counted exactly. Default: a process warning. */
