@@ -79,9 +79,14 @@ export class CreditAccounts {
   sweep(keys: number, now: number): void {
     for (let count = 0; count < 2 * keys; count += 1) {
       const [name, account] = this.#sweep.next().value ?? [];
-      if (account === undefined) this.#sweep = this.#accounts.entries();
-      else if (account.isSettled(now) && (this.#isFull || !account.hasNumbers(now)))
-        this.delete(name!);
+      if (account === undefined) {
+        this.#sweep = this.#accounts.entries();
+      } else if (account.isSettled(now)) {
+        if (this.#isFull || !account.hasNumbers(now)) this.delete(name!);
+      } else if (this.#isFull && account.terms.isLong) {
+        // This debt could keep its memory for hours, and so keep the keys of all policies from getting credit.
+        this.#flushLater(account);
+      }
     }
   }
 

@@ -226,8 +226,11 @@ export class CreditStore implements PolicyStore {
     if (command.kind === "usage") return this.#options.store.run(command);
     if (command.kind !== "take") return this.#change(command);
     if (isPlainTake(command)) return this.takeNow(command.parts) ?? this.#takeLater(command);
-    if (command.record)
-      for (const { policy } of command.parts) this.#lostSavings.reportRecord(policy);
+
+    for (const { policy } of command.parts) {
+      if (command.record) this.#lostSavings.reportRecord(policy);
+      else if (command.chargeDenied) this.#lostSavings.reportChargeDenied(policy);
+    }
     return this.#askStore(command);
   }
 

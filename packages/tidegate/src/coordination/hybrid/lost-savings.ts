@@ -59,6 +59,12 @@ export class LostSavings {
     if (policy.takesCredit) this.#report(policy, "calls", () => reason);
   }
 
+  /** Reports a take that the store must charge even if it denies it. */
+  reportChargeDenied(policy: Policy): void {
+    const reason = "nothing on checks with chargeDenied, because the store must count each denial.";
+    if (policy.takesCredit) this.#report(policy, "calls", () => reason);
+  }
+
   /** Counts a request that was allowed on credit. */
   countCredit(policy: Policy): void {
     this.#sampleOf(policy).requests += 1;
@@ -155,10 +161,10 @@ function explainLowSaving(sample: Sample, { isLong, maxCredit, warmUpUs }: Credi
 
   if (isLong) {
     const baseCredit = Math.min(maxCredit, USEFUL_CREDIT);
-    return (
-      `Under this long limit, a node allows a key a cost of at most ${baseCredit} without asking, and needs ` +
-      `${toMinutes(warmUpUs)} minutes of uptime to earn that.`
-    );
+    const rule = `Under this long limit, a node allows a key a cost of at most ${baseCredit} without asking`;
+    // A warm-up that is short beside the sample cannot explain the low saving.
+    if (warmUpUs < MIN_SAVING * SAMPLE_US) return `${rule}.`;
+    return `${rule}, and a new node needs ${toMinutes(warmUpUs)} minutes of uptime to earn that.`;
   }
 
   return (

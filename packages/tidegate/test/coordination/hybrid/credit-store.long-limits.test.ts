@@ -263,3 +263,18 @@ test("a warm node gives no base credit for a calendar quota, or during an outage
   assert.equal((await nodes.check("k")).source, "fail-open");
   await nodes.close();
 });
+
+test("if small debts fill the memory, they are paid, so that new keys get credit again", async () => {
+  const limits = [fixedWindow({ limit: 100, window: "2m" })];
+  const nodes = await createNodes(limits, { maxBytes: 10_000 });
+  await nodes.timer.advanceMs(60_000);
+  for (let user = 0; user < 30; user += 1) await nodes.check(`user:${user}`, 3);
+  assert.equal((await nodes.check("while full")).source, "store");
+
+  await nodes.timer.advanceMs(1_000);
+  await nodes.check("sweeps");
+
+  assert.equal((await nodes.check("new")).source, "credit");
+  assert.equal(await nodes.left("user:0"), 97);
+  await nodes.close();
+});

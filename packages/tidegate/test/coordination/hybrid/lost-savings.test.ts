@@ -195,3 +195,14 @@ test("a list that the store must decide is not held against its other policies",
   assert.equal(warnings.length, 1);
   assert.match(warnings[0]!, /calendar-window/);
 });
+
+test("checks with chargeDenied are reported at once", async () => {
+  const warnings: string[] = [];
+  const telemetry = { onWarning: ({ message }: { message: string }) => warnings.push(message) };
+  const nodes = createHybridNodes(undefined, {}, { telemetry });
+
+  await nodes.limiter.check({ policy: "api", key: "k" }, { chargeDenied: true });
+
+  assert.match(warnings.join(), /saves nothing on checks with chargeDenied/);
+  await nodes.close();
+});
