@@ -71,6 +71,7 @@ const SDKS: Record<string, Post> = {
     new GraphQLClient(url, { fetch }).request(`{ ${WORD} }`),
 };
 const FETCHES = ["undici@8.14.1", "node-fetch@3.3.2", "cross-fetch@4.1.0"];
+const FORM_DATA = "form-data@4.0.4";
 
 /** Starts an API that denies its first calls. `calls` has the status of each call that brought the word. */
 async function start(t: TestContext, denials: number, options: Partial<LimitFetchOptions> = {}) {
@@ -91,7 +92,7 @@ async function start(t: TestContext, denials: number, options: Partial<LimitFetc
 }
 
 describe("limitFetch with real clients", { skip: onlyRelease }, () => {
-  const project = install(...Object.keys(SDKS), ...FETCHES);
+  const project = install(...Object.keys(SDKS), ...FETCHES, FORM_DATA);
   const load = (name: string) => project.require(name.replace(/@[\d.]+$/, ""));
 
   for (const [name, post] of Object.entries(SDKS)) {
@@ -117,6 +118,18 @@ describe("limitFetch with real clients", { skip: onlyRelease }, () => {
       assert.match(await (await send(url, POST)).text(), /"ok"/);
       assert.deepEqual(calls, [429, 200]);
     });
+
+  test("a denied form of form-data is not sent again, and the caller gets the 429", async (t) => {
+    // In Node, cross-fetch is node-fetch 2.
+    const { calls, send, url } = await start(t, 1, { fetch: load("cross-fetch").fetch });
+    const form = new (load(FORM_DATA))();
+    form.append("text", WORD);
+
+    const response = await send(url, { method: "POST", body: form });
+
+    assert.equal(response.status, 429);
+    assert.deepEqual(calls, [429]);
+  });
 
   test("with deniedStatus, all calls get through the limit_req of nginx", async (t) => {
     const { calls, send, port } = await start(t, 0, { deniedStatus: 503, retries: 5 });

@@ -67,7 +67,7 @@ function readExhausted(headers: Headers): StatedQuota[] {
   const policies = itemsOf(headers.get("ratelimit-policy"));
   const items = itemsOf(headers.get("ratelimit"));
   const names = items
-    .filter(({ rest }) => parameters(rest, "r")[0] === "0")
+    .filter(({ rest }) => readItem(rest).remaining === "0")
     .map(({ name }) => name);
   return policies
     .filter(({ name }) => names.includes(name))
@@ -125,7 +125,7 @@ function readPair({ headers, status }: ResponseHead, name: string, nowMs: number
   });
 }
 
-/** Reads `limit=9, remaining=5, reset=30` of draft 7, and `"minute";r=5;t=30, "day";r=80;t=900` of later drafts. */
+/** Reads `limit=9, remaining=5, reset=30` of draft 7, and lists such as `"minute";r=5;t=30` of later drafts. */
 function readIetfField(value: string, nowMs: number): StatedQuota[] {
   // A quoted name may contain commas and semicolons.
   const field = value.replace(/\\./g, "").replace(/"[^"]*"/g, "");
@@ -135,11 +135,20 @@ function readIetfField(value: string, nowMs: number): StatedQuota[] {
     return { ...parseQuota([remaining, resets[index]], nowMs), limit, id: `${index} ${limit}` };
   });
   const newer = field.split(",").map((item, index) => {
-    const quota = parseQuota([parameters(item, "r")[0], parameters(item, "t")[0]], nowMs);
-    // By these drafts, `r=0` means that no call passes before `t`.
+    const { remaining, reset } = readItem(item);
+    const quota = parseQuota([remaining, reset], nowMs);
+    // By these drafts, a remainder of 0 means that no call passes before the reset.
     return { ...quota, id: quota.remaining > 0 ? `${index}` : undefined };
   });
   return [...older, ...newer];
+}
+
+/** Reads an item of the field RateLimit. Drafts 8 to 11 name its parameters `r` and `t`, and draft 12 `a` and `w`. */
+function readItem(item: string): { remaining: string | undefined; reset: string | undefined } {
+  const first = (name: string) => parameters(item, name)[0];
+  return first("r") === undefined
+    ? { remaining: first("a"), reset: first("w") }
+    : { remaining: first("r"), reset: first("t") };
 }
 
 function parameters(text: string, name: string): string[] {

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { describe, it, type TestContext } from "node:test";
 import { Server } from "socket.io";
-import { io as connect, type Socket } from "socket.io-client";
+import { io as connect, type Socket, type SocketOptions } from "socket.io-client";
+import { createLimiter, tokenBucket } from "tidegate";
 import {
   type ConnectionOptions,
   type Denial,
@@ -24,8 +25,9 @@ async function start(t: TestContext) {
   const io = new Server(server);
   const { url } = await listen(server);
   t.after(() => void io.close());
-  function open(extraHeaders: Record<string, string> = {}) {
+  function open(extraHeaders: Record<string, string> = {}, options: SocketOptions = {}) {
     const client = connect(url, {
+      ...options,
       extraHeaders,
       transports: ["websocket"],
       forceNew: true,
@@ -183,4 +185,24 @@ describe("Socket.IO", () => {
     io.use(limitMessages({ limiter: createSetup().limiter, policy: "api" }));
     assert.match((await received<Error>(open(), "connect_error")).message, /io.on\("connection"\)/);
   });
+});
+
+it("a client with retries receives a denial only in its callback, as the page says", async (t) => {
+  const { io, open } = await start(t);
+  const limits = [tokenBucket({ capacity: 1, refill: "1/h" })];
+  const limiter = createLimiter({ policies: { api: { limits } } });
+  io.on("connection", limitMessages({ limiter, policy: "api" }));
+  io.on("connection", (socket) => socket.on("say", (reply) => reply({})));
+  const client = open({}, { retries: 3, ackTimeout: 60_000 });
+  const events: unknown[] = [];
+  client.on("rate-limited", (denial) => events.push(denial));
+
+  client.emit("say");
+  client.emit("say");
+  const answer = await new Promise<{ error: Denial }>((resolve) => {
+    client.emit("say", (_timeout: unknown, answer: { error: Denial }) => resolve(answer));
+  });
+
+  assert.equal(answer.error.status, 429);
+  assert.deepEqual(events, []);
 });

@@ -60,6 +60,17 @@ for (const [name, lines, expected] of [
     ['RateLimit: "a"; r=1; t=2, "b";t=9;r=3;pk=:QQ==:'],
     "1 for 2000, 3 for 9000",
   ],
+  [
+    "draft 12 names the parameters a and w",
+    ['RateLimit: "minute";a=5;w=30, "day";w=900;a=80', 'RateLimit-Policy: "minute";q=9;w=60'],
+    "5 for 30000, 80 for 900000",
+  ],
+  [
+    "a used-up quota of draft 12 without a reset lasts for the window of its policy",
+    ['RateLimit: "minute";a=0', 'RateLimit-Policy: "minute";q=9;w=60'],
+    "0 for 60000",
+  ],
+  ["an item may have the names of both drafts", ['RateLimit: "a";r=1;t=2;a=1;w=2'], "1 for 2000"],
   ["a quoted name has no parameters", ['RateLimit: "a\\";r=0;t=9, b";r=1;t=2'], "1 for 2000"],
   [
     "a quota without a reset is ignored",

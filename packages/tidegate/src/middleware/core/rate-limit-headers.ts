@@ -38,7 +38,7 @@ export interface RateLimitHeaders {
 /**
  * Formats the header fields for a decision: all limits of its policy, the most restrictive one, and the time to retry.
  * @param description result of `limiter.describe(decision.policy, key)`, with the key of the request.
- * @param version of the draft; default "draft-11", the newest. "legacy" writes `X-RateLimit-*` instead.
+ * @param version of the draft; default "draft-11". "legacy" writes `X-RateLimit-*` instead.
  * @throws TidegateError INVALID_OPTION without a description.
  * @example
  * const headers = rateLimitHeaders(decision, limiter.describe("api", "user:42"));
@@ -76,9 +76,9 @@ function writeOlder(
   description: PolicyDescription,
   version: HeaderVersion | "legacy",
 ): RateLimitHeaders {
-  const newest = writeDraft11(decision, description);
-  const retry = withoutQuota(newest);
-  if (newest.RateLimit === undefined || decision.retryAfterMs === null) return retry;
+  const draft11 = writeDraft11(decision, description);
+  const retry = withoutQuota(draft11);
+  if (draft11.RateLimit === undefined || decision.retryAfterMs === null) return retry;
   const limit = String(decision.limit);
   const remaining = String(decision.remaining);
   const reset = retry["Retry-After"] ?? String(resetSeconds(decision, description));
