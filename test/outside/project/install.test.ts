@@ -102,17 +102,18 @@ test("the tab NestJS leads to a 429", () =>
       "tsc --noCheck --experimentalDecorators src/*.ts; node src/main.js",
       "3000",
     );
-    await seeDenial(terminal, block);
+    await seeDenial(terminal, (text) => block(text).replaceAll("3-per-1m", "api"));
   }));
 
 test("the tab Next.js leads to a 429", () =>
   followPage("docs/start/http.md#Next.js", async (terminal, block) => {
     await terminal.run("npm install --prefix . next@16.5.3 react@19.2.0 react-dom@19.2.0");
     await terminal.run(pinned(block("npm install")));
-    await terminal.write("limiter.js", block("export const limiter"));
     await terminal.write("app/api/hello/route.js", block("export const GET"));
     await terminal.start("NEXT_TELEMETRY_DISABLED=1 npx next dev --hostname localhost", "3000");
-    await seeDenial(terminal, (text) => block(text).replace(":3000", "$&/api/hello"));
+    await seeDenial(terminal, (text) =>
+      block(text).replace(":3000", "$&/api/hello").replaceAll("3-per-1m", "api"),
+    );
   }));
 
 for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start/ws.md"]) {

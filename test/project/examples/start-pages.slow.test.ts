@@ -28,7 +28,10 @@ for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
     t.after(() => server.kill("SIGKILL"));
     for (const expected of [200, 200, 200, 429]) {
       const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));
-      assert.deepEqual([status, headers.get("ratelimit-policy")], [expected, '"api";q=3;w=180']);
+      assert.deepEqual(
+        [status, headers.get("ratelimit-policy")],
+        [expected, '"3-per-1m";q=3;w=60'],
+      );
     }
   });
 }
