@@ -73,6 +73,35 @@ test("a bundle of the client has no limiter and no memory store", async () => {
   assert.doesNotMatch(files, /create-limiter\.ts|memory-store\.ts/);
 });
 
+test("a bundle of a middleware has a limiter only if it imports limitRequests", async () => {
+  async function hasLimiter(framework: string, name: string): Promise<boolean> {
+    const input = `${import.meta.dirname}/application.js`;
+    const code = `export { ${name} } from "tidegate/${framework}";`;
+    const bundle = await Rolldown.rolldown({
+      input,
+      platform: "node",
+      resolve: { conditionNames: ["@tidegate/source", "import", "default"] },
+      plugins: [
+        {
+          name: "application",
+          resolveId: (id) => (id === input ? id : null),
+          load: (id) => (id === input ? code : null),
+        },
+      ],
+    });
+    const { output } = await bundle.generate();
+    return output[0].code.includes("function createLimiter(");
+  }
+
+  assert.equal(await hasLimiter("express", "limitRequests"), true);
+  for (const framework of ["express", "fastify", "hono", "koa"]) {
+    assert.equal(await hasLimiter(framework, "rateLimit"), false, framework);
+  }
+  for (const framework of ["fetch", "next"]) {
+    assert.equal(await hasLimiter(framework, "withRateLimit"), false, framework);
+  }
+});
+
 test("failing open allows a cost above the limit, since the key may have an override", async (t) => {
   const { small, full, network } = await connectBoth(t);
   network.isUp = false;
