@@ -22,7 +22,7 @@ export interface GrantOptions {
    * The end of the key's billing period, in the same form. Default: that of the key's plan or, if neither the request
    * nor an override has one, the latest among all plans. A plan with shorter periods has the grant in only one of them.
    *
-   * This is no expiry date: pass the `periodEnd` from `usage`. A date in the key's next period gives it the units again,
+   * This is no expiry date: pass the `periodEnd` from `usage`. A date in the key's next period gives the units twice,
    * and a date beyond the longest period of any plan is rejected.
    */
   readonly periodEnd?: string | number | undefined;

@@ -74,7 +74,7 @@ const year = { ...quota, name: "yearly", per: "year" } as const;
 const billedOn = (startsOn: number) => ({ limits: [{ ...quota, startsOn }] });
 const [daily, monthly, yearly] = [{ plan: "day" }, { plan: "month" }, { plan: "year" }];
 
-// The grant is made on 30 January. A row has its request, its `periodEnd`, the later checks, and the days with the grant.
+// The grant is made on 30 January. A row has its request, its `periodEnd`, the later checks, and the days it lasts.
 for (const [name, asked, periodEnd, checked, days] of [
   ["an unknown plan that is daily", {}, undefined, daily, 1],
   ["an unknown plan that is monthly", {}, undefined, monthly, 2],
