@@ -58,9 +58,12 @@ func keysOf(requests []Request) (keys string) {
 	return keys
 }
 
-func (j *job) requestInQueue() Request {
-	return j.requests[slices.IndexFunc(j.requests, func(r Request) bool { return nameOf(r) == j.queue.name })]
+// indexIn returns the index of the job's request that belongs to a queue.
+func (j *job) indexIn(q *queue) int {
+	return slices.IndexFunc(j.requests, func(r Request) bool { return nameOf(r) == q.name })
 }
+
+func (j *job) requestInQueue() Request { return j.requests[j.indexIn(j.queue)] }
 
 func (j *job) costInQueue() float64 {
 	if units, ok := j.requestInQueue().Cost.(Units); ok {

@@ -29,6 +29,7 @@ type queue struct {
 	name   queueName
 	jobs   []*job    // in the order of their arrival
 	denial *Decision // the reason why the first job waits; nil while it calls the service
+	window sendWindow
 
 	forecast     *forecast // follows from denial, and is valid only with it
 	nextForecast time.Time
@@ -46,28 +47,38 @@ type queues struct {
 	byKey    map[[2]string][]*queue // the same queues, by policy and key
 }
 
-// lineUp returns whether a job may call the service. If not, it is behind an earlier job, and gets a denial if it
-// must give up.
-func (q *queues) lineUp(j *job) (isFirst bool, denial *Decision) {
+// lineUp moves a job to the queue that holds it up, if there is one. It returns the time until the job may call the
+// service, which is Never if it must wait to be woken, and a denial if it must give up.
+func (q *queues) lineUp(j *job) (wait time.Duration, denial *Decision) {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
 	if j.late != nil {
-		return false, j.late
+		return Never, j.late
 	}
+
+	own := j.queue
 	for _, request := range j.requests {
-		if ahead := q.byName[nameOf(request)]; ahead != nil && ahead.jobs[0].arrival < j.arrival {
+		ahead := q.byName[nameOf(request)]
+		if ahead == nil || ahead.jobs[0].arrival >= j.arrival {
+			continue
+		}
+		if wait = ahead.timeUntilSend(j); wait > 0 {
 			q.move(j, ahead.name)
 			if j.late == nil && j.left() == 0 {
-				return false, ahead.denial
+				return wait, ahead.denial
 			}
-			return false, j.late
+			return wait, j.late
 		}
+		own = cmp.Or(own, ahead)
 	}
-	if j.queue == nil {
+
+	if own != nil {
+		q.move(j, own.name)
+	} else {
 		q.move(j, nameOf(j.requests[0]))
 	}
 	j.queue.denial = nil
-	return true, nil
+	return 0, nil
 }
 
 // waitFor moves a job to the queue of the request that holds it up, and wakes later jobs that cannot wait.
@@ -125,7 +136,8 @@ func (q *queues) timeNextCall(j *job, answer Decision, asked time.Time) time.Dur
 func (q *queues) hold(j *job) time.Duration {
 	q.mutex.Lock()
 	defer q.mutex.Unlock()
-	if early := time.Until(j.queue.nextCall); j.queue.trip > distantTrip && early < j.queue.trip {
+	isFirst, early := j.queue.jobs[0] == j, time.Until(j.queue.nextCall)
+	if isFirst && j.queue.trip > distantTrip && early < j.queue.trip {
 		return early
 	}
 	return 0
@@ -181,10 +193,28 @@ func (q *queues) remove(j *job) {
 		if len(q.byKey[key]) == 0 {
 			delete(q.byKey, key)
 		}
-	} else if at == 0 {
-		j.queue.jobs[0].wakeUp()
+	} else if next := j.queue.nextToAsk(); next != nil && next.arrival > j.arrival {
+		next.wakeUp()
 	}
 	j.queue = nil
+}
+
+// nextToAsk returns the first job that has no call in flight, or nil.
+func (q *queue) nextToAsk() *job {
+	for _, j := range q.jobs {
+		if !j.isAsking {
+			return j
+		}
+	}
+	return nil
+}
+
+// timeUntilSend returns the time until a job may call beside the earlier ones. It never passes one that has to wait.
+func (q *queue) timeUntilSend(j *job) time.Duration {
+	if next := q.nextToAsk(); q.denial != nil || next != nil && next.arrival < j.arrival {
+		return Never
+	}
+	return q.window.timeUntilSend(j.requests[j.indexIn(q)].Cost)
 }
 
 func (q *queue) position(j *job) int {

@@ -113,6 +113,7 @@ func (r *remote) reservation(sent *batch, index int) (*Reservation, error) {
 	}
 	reservation := &Reservation{Decision: granted.decision(), rest: duration(granted.RestMs)}
 	reservation.step = step{granted.StepUnits, granted.StepUs / 1_000}
+	reservation.room = granted.Room
 	reservation.Headers, reservation.Denial = answer.Headers, answer.Denial
 	reservation.start = time.Now().Add(reservation.Delay)
 	if ttlMs := granted.TTLMs; ttlMs > 0 {

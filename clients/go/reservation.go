@@ -35,6 +35,7 @@ type Reservation struct {
 	pause   time.Duration // between two extensions; 0 if it needs none
 	rest    time.Duration // the least pause of a job that waits behind an older one
 	step    step
+	room    []room    // for an allowed job: one for each request
 	running *sync.Map // of its client
 	settled func()
 	mutex   sync.Mutex

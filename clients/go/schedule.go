@@ -36,6 +36,7 @@ type job struct {
 	wake     chan struct{}
 	queue    *queue    // guarded by the mutex of queues
 	late     *Decision // likewise; set if its turn lies beyond maxWait
+	isAsking bool      // likewise; whether it is in the window of its queue
 }
 
 func (j *job) left() time.Duration { return max(0, j.maxWait-time.Since(j.since)) }
@@ -94,19 +95,23 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		if !firstDenial.IsZero() {
 			hint.DeniedMs = milliseconds(time.Since(firstDenial))
 		}
-		asked := time.Now()
-		// Close must wait for this answer, to return its permits.
-		turn, err := j.client.decide(j.caller, "reserve", &hint, j.requests...)
-		if err == nil && turn.Allowed {
+
+		answer, err := j.findAnswer(ctx, &hint)
+		if err != nil {
+			return nil, err
+		}
+		turn, asked := answer.turn, answer.asked
+		if turn.Allowed {
 			j.client.queues.timeNextCall(j, turn.Decision, asked)
 		}
-		if err != nil || turn.Allowed || turn.RetryAfter == Never {
-			return turn, err
+		if turn.Allowed || turn.RetryAfter == Never {
+			return turn, nil
 		}
 		if onlyHeld = turn.OnlyHeld; left == 0 || !onlyHeld && turn.RetryAfter > left {
 			j.client.queues.shareDenial(j, turn.Decision)
 			return turn, nil
 		}
+
 		j.waitFor(turn.Decision, turn.step, asked)
 		waitsFor = turn.LimitName
 		if firstDenial.IsZero() {
@@ -129,18 +134,34 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 func (j *job) comeFirst(ctx context.Context) (*Decision, error) {
 	for {
 		left := j.left()
-		isFirst, denial := j.client.queues.lineUp(j)
-		if isFirst {
-			left = min(left, j.client.queues.hold(j))
+		wait, denial := j.client.queues.lineUp(j)
+		if wait == 0 {
+			wait = j.client.queues.hold(j)
 		}
+		wait = min(wait, left)
 		// Without a denial, the queue waits only for an answer, and there may be room for this job too.
-		if denial != nil || left <= 0 {
+		if denial != nil || wait <= 0 {
 			return denial, nil
 		}
-		if err := sleep(ctx, left, j.wake); err != nil {
+		if err := sleep(ctx, wait, j.wake); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// findAnswer calls the service. A job without time left may be anywhere in its queue, so it stays out of the window.
+func (j *job) findAnswer(ctx context.Context, hint *waiter) (timedAnswer, error) {
+	if hint.LeftMs == 0 {
+		return j.ask(hint)
+	}
+	return j.askInWindow(ctx, hint)
+}
+
+func (j *job) ask(hint *waiter) (timedAnswer, error) {
+	asked := time.Now()
+	// Close must wait for this answer, to return its permits.
+	turn, err := j.client.decide(j.caller, "reserve", hint, j.requests...)
+	return timedAnswer{turn, asked}, err
 }
 
 // giveUp ends a job that is behind others, and reports its denial to the service.
@@ -157,9 +178,15 @@ func (j *job) giveUp(denial Decision) *Reservation {
 
 // waitFor moves the job to the queue of the key that a denial describes, so that it holds up no other key.
 func (j *job) waitFor(denial Decision, step step, asked time.Time) {
+	request := j.requests[deniedIndex(denial)]
+	denial.Parts, denial.Crossed = nil, nil
+	j.client.queues.waitFor(j, request, denial, step, asked)
+}
+
+// deniedIndex returns the index of the request that a denial describes.
+func deniedIndex(denial Decision) int {
 	at := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
 		return part != nil && part.Policy == denial.Policy && part.Key == denial.Key
 	})
-	denial.Parts, denial.Crossed = nil, nil
-	j.client.queues.waitFor(j, j.requests[max(at, 0)], denial, step, asked)
+	return max(at, 0)
 }

@@ -109,6 +109,7 @@ type result struct {
 	RestMs               float64
 	StepUnits, StepUs    float64
 	DelayMs, PermitTTLMs float64
+	Room                 []room
 	Parts                []*result
 	Limits               []struct {
 		LimitStatus
