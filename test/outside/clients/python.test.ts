@@ -70,6 +70,9 @@ describe("the Python client", { concurrency: 2 }, () => {
 
   test("sends concurrent checks together", () => run("test/outside/clients", "python-batches.py"));
 
+  test("keeps the order and the permits of jobs that call at once", () =>
+    run("test/outside/clients", "python-send-window.py"));
+
   test("leaves the features of Flask and Django alone", () =>
     run("test/outside/clients", "python-frameworks.py"));
 

@@ -115,6 +115,16 @@ class Settlement:
         return self.settled
 
 
+@dataclass(frozen=True)
+class Room:
+    """What the limits of a request have left, right after they have allowed a job."""
+
+    jobs: int
+    """How many more requests with the same cost fit."""
+    gap: float
+    """The seconds that a leaky bucket keeps between two of them."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Decision:
     """Whether a request may proceed. Its numbers belong to the most restrictive limit; times are in seconds."""
@@ -161,6 +171,8 @@ class Decision:
     """The least pause of a job that waits behind an older one."""
     _step: tuple[int, float] = field(default=(0, 0), repr=False)
     """After a denied job, its limit lets at most so many units pass in so many seconds. Zeros if that is unknown."""
+    _room: list[Room] = field(default_factory=list, repr=False)
+    """For an allowed job: one for each request. Empty if the service has not reported it."""
     _settling: list[Any] = field(default_factory=list, repr=False)
     """The futures of AsyncClient.settle()."""
 
@@ -177,10 +189,18 @@ def read_decision(answer: Json) -> Decision:
         problem=answer.get("denial"),
         _rest=result.get("restMs", 0) / 1000,
         _step=(result.get("stepUnits", 0), result.get("stepUs", 0) / 1e6),
+        _room=[Room(one["jobs"], one["gapUs"] / 1e6) for one in result.get("room", ())],
         crossed=read_crossed(result),
         parts=[part and read_decision({"result": part}) for part in result.get("parts", ())],
         limits=[read(LimitStatus, one) for one in result.get("limits", ())],
     )
+
+
+def denied_index(denial: Decision) -> int:
+    """Returns the index of the request that a denial describes."""
+    names = [None if part is None else (part.policy, part.key) for part in denial.parts]
+    name = denial.policy, denial.key
+    return names.index(name) if name in names else 0
 
 
 def read_crossed(result: Json) -> list[Crossing]:

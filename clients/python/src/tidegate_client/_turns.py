@@ -5,11 +5,13 @@ import time
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field, replace
 
-from ._decision import Decision, Json, TidegateError, present, requests_in
+from ._decision import Decision, Json, TidegateError, denied_index, present, requests_in
+from ._send_window import Asker, Reply
 from ._wait_queues import Name, Waiter, WaitQueues
 
 MAX_PAUSE_MS = 1000
 POSITION_SECONDS = 2
+UNTIL_WOKEN_SECONDS = 60
 
 Steps = Generator[float, None, Decision]
 """Yields the seconds to pause, unless the waiter is woken before. The first step makes no call."""
@@ -54,26 +56,29 @@ class Job:
             keep_ms = min(10 + (math.sqrt(waited_ms) / 2 if only_held else waited_ms / 4), MAX_PAUSE_MS, left * 1000)
             hint |= {"waitedMs": waited_ms, "keepMs": [keep_ms if now < until else 0 for until in kept_until]}
             hint |= present(leftMs=left * 1000 if left < math.inf else None)
-            decision = self._ask({"waiter": hint | present(deniedMs=denied_at and (now - denied_at) * 1000)})
+
+            reply = yield from self._ask(hint | present(deniedMs=denied_at and (now - denied_at) * 1000))
+            decision, asked = reply.decision, reply.asked
             only_held = decision.only_held
             if decision.allowed:
-                self.queues.time_next_call(self.waiter, decision, now)
+                self.queues.time_next_call(self.waiter, decision, asked)
                 return decision
             if decision.retry_after is None or left <= (0 if only_held else decision.retry_after):
-                self.queues.share_denial(self.waiter, decision, now)
+                self.queues.share_denial(self.waiter, decision, asked)
                 return decision
-            self._wait_for(decision, now)
+
+            self._wait_for(decision, asked)
             hint["waitsFor"] = decision.limit_name
             denied_at = denied_at or time.monotonic()
             for index, part in enumerate(decision.parts):
                 if part is not None and not part.allowed:
                     kept_until[index] = max(kept_until[index], time.monotonic() + POSITION_SECONDS)
-            pause = min(keep_ms / 1000, self.queues.time_next_call(self.waiter, decision, now))
+            pause = min(keep_ms / 1000, self.queues.time_next_call(self.waiter, decision, asked))
             yield min(max(pause, decision._rest, 0.001), self._left())
 
     def _come_first(self) -> Generator[float, None, Decision | None]:
         """Waits until the job may call the service, or returns the denial with which it gives up."""
-        while queue := self.queues.line_up(self.waiter):
+        while (wait := self.queues.line_up(self.waiter)) and (queue := self.waiter.queue):
             self._raise_if_closed()
             if self.waiter.late is not None or not self._left():
                 denial = queue.denial if self.waiter.late is None else self.waiter.late
@@ -82,8 +87,8 @@ class Job:
                 if denial is not None:
                     self._report(denial, queue.name)
                 return denial
-            yield min(self._left(), 60)
-        while self.waiter.queue and 0 < (hold := self.waiter.queue.hold()) < self._left():
+            yield min(wait, self._left(), UNTIL_WOKEN_SECONDS)
+        while self.waiter.queue and 0 < (hold := self.waiter.queue.hold(self.waiter)) < self._left():
             yield hold
         return None
 
@@ -94,21 +99,36 @@ class Job:
         # In an outage, the fallback may have taken units.
         self.abandon(self.decide("reserve", request | {"waiter": hint}))
 
-    def _ask(self, hint: Json) -> Decision:
+    def _ask(self, hint: Json) -> Generator[float, None, Reply]:
+        """Calls the service, and returns the job's reply. That may be the reply to the call of an equal job."""
         self._raise_if_closed()
-        turn = self.decide("reserve", self.body | hint)
+        waiter, window = self.waiter, self.queues.window_of(self.waiter)
+        index = waiter.names.index(waiter.queue.name) if waiter.queue else 0
+        asker = Asker(arrival=waiter.arrival, body=self.body, index=index, wake=waiter.wake)
+
         try:
-            self._raise_if_closed()
-        except BaseException:
-            self.abandon(turn)
-            raise
-        return turn
+            self.queues.begin_call(waiter, window, asker)
+            asked = time.monotonic()
+            decision = self.decide("reserve", self.body | {"waiter": hint})
+            self._abandon_spare(window.deliver(asker, Reply(decision, asked)))
+
+            while True:
+                self._raise_if_closed()
+                if reply := window.take(asker):
+                    return reply
+                yield UNTIL_WOKEN_SECONDS
+        finally:
+            self._abandon_spare(window.withdraw(asker))
+
+    def _abandon_spare(self, reply: Reply | None) -> None:
+        """A reply is left over if a job has ended while it was asking."""
+        if reply is not None:
+            self.abandon(reply.decision)
 
     def _wait_for(self, denial: Decision, asked: float) -> None:
         """Moves to the queue of the key that the denial describes, so that the job holds up no other key."""
-        names = [None if part is None else (part.policy, part.key) for part in denial.parts]
-        index = names.index(name) if (name := (denial.policy, denial.key)) in names else 0
-        self.queues.wait_for(self.waiter, self.waiter.names[index], replace(denial, parts=[], crossed=[]), asked)
+        name = self.waiter.names[denied_index(denial)]
+        self.queues.wait_for(self.waiter, name, replace(denial, parts=[], crossed=[]), asked)
 
     def _left(self) -> float:
         return max(self.since + self.max_wait - time.monotonic(), 0)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from ._decision import Decision, Json
+from ._send_window import Asker, SendWindow, cost_of
 
 Name = tuple[object, ...]
 
@@ -49,6 +50,7 @@ class Forecast:
 @dataclass
 class WaitQueue:
     name: Name
+    window: SendWindow
     waiters: list["Waiter"] = field(default_factory=list)
     denial: Decision | None = None
     """The reason why the first job waits; None while it calls the service."""
@@ -63,8 +65,21 @@ class WaitQueue:
     trip: float = math.inf
     """The round trip of the last call."""
 
-    def hold(self) -> float:
+    def next_to_ask(self) -> "Waiter | None":
+        """Returns the first job that has no call in flight."""
+        return next((waiter for waiter in self.waiters if not self.window.is_asking(waiter.arrival)), None)
+
+    def time_until_send(self, waiter: "Waiter") -> float:
+        """Returns the seconds until a job may call beside the earlier ones. It never passes one that has to wait."""
+        ahead = self.next_to_ask()
+        if self.denial is not None or (ahead is not None and ahead < waiter):
+            return math.inf
+        return self.window.time_until_send(cost_of(waiter.requests[waiter.names.index(self.name)]))
+
+    def hold(self, waiter: "Waiter") -> float:
         """Returns the time until the timed call, if the answer to an earlier one would come too late for it."""
+        if self.waiters[0] is not waiter:
+            return 0
         early = self.next_call - time.monotonic()
         return early if self.trip > DISTANT_TRIP and early < self.trip else 0
 
@@ -104,22 +119,44 @@ class WaitQueues:
         # The garbage collector may end a generator, whose block then settles, while this thread has the lock.
         self._lock = threading.RLock()
 
-    def line_up(self, waiter: Waiter) -> WaitQueue | None:
-        """Returns the queue in which the waiter is behind an earlier job, or None if it may call the service."""
+    def line_up(self, waiter: Waiter) -> float:
+        """Moves a job to the queue that holds it up, if there is one.
+
+        Returns the seconds until it may call the service, or infinity if it must wait to be woken.
+        """
         with self._lock:
             if waiter.late is not None:
-                return waiter.queue
-            for name in waiter.names:
-                if (queue := self._queues.get(name)) and queue.waiters[0] < waiter:
-                    return self.join(waiter, name)
-            (waiter.queue or self.join(waiter, waiter.names[0])).denial = None
-            return None
+                return math.inf
+
+            queues = [self._queues[name] for name in waiter.names if name in self._queues]
+            behind = [queue for queue in queues if queue.waiters[0] < waiter]
+            for queue in behind:
+                if wait := queue.time_until_send(waiter):
+                    self.join(waiter, queue.name)
+                    return wait
+
+            own = waiter.queue or self.join(waiter, behind[0].name if behind else waiter.names[0])
+            own.denial = None
+            return 0
+
+    def window_of(self, waiter: Waiter) -> SendWindow:
+        """A job that has left its queue makes its last call alone."""
+        return waiter.queue.window if waiter.queue else SendWindow(self._lock)
+
+    def begin_call(self, waiter: Waiter, window: SendWindow, asker: Asker) -> None:
+        """Counts the call that a job is about to make, and lets the next job follow if there is room."""
+        with self._lock:
+            window.enter(asker)
+            if queue := waiter.queue:
+                follower = queue.next_to_ask()
+                if follower and queue.time_until_send(follower) < math.inf:
+                    follower.wake()
 
     def join(self, waiter: Waiter, name: Name) -> WaitQueue:
         with self._lock:
             if not waiter.queue or waiter.queue.name != name:
                 self.leave(waiter)
-                waiter.queue = self._queues.setdefault(name, WaitQueue(name))
+                waiter.queue = self._queues.setdefault(name, WaitQueue(name, SendWindow(self._lock)))
                 insort(waiter.queue.waiters, waiter)
                 if waiter.queue.waiters[-1] is waiter:
                     # A reset, a refund or a raised limit may have come since the forecast.
@@ -175,8 +212,8 @@ class WaitQueues:
                 queue.forecast = None  # it has counted the units of this job
             if not queue.waiters:
                 del self._queues[queue.name]
-            elif position == 0:
-                queue.waiters[0].wake()
+            elif (follower := queue.next_to_ask()) and waiter < follower:
+                follower.wake()
 
     def wake(self) -> None:
         """Call it after a settlement: a job may need its permits."""
