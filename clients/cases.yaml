@@ -62,6 +62,12 @@ policies:
       - { name: running, algorithm: concurrency, limit: 1, ttl: 10m }
   many:
     limits: [{ name: daily, algorithm: token-bucket, capacity: 1000, refill: 1/d }]
+  dozen:
+    limits: [{ name: daily, algorithm: token-bucket, capacity: 12, refill: 1/d }]
+  pool:
+    limits: [{ name: running, algorithm: concurrency, limit: 500, ttl: 10m }]
+  steady:
+    limits: [{ name: rate, algorithm: leaky-bucket, rate: 40/s, queue: 10 }]
 
 # By token.
 callers:
@@ -345,6 +351,55 @@ cases:
     - { job: { job: third }, eventually: true, expect: { allowed: false } }
     - finish: { job: first }
     - finish: { job: second }
+
+  jobs do not wait for each other while their limit has room:
+    - open: { url: [slow] }
+    - scheduleMany: { count: 24, each: [{ policy: many }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
+    - inFlight: { atLeast: 4 }
+    - { usage: { policy: many }, expect: { limits.0.used: 24 } }
+
+  jobs with different costs call at once:
+    - open: { url: [slow] }
+    - scheduleMany: { count: 24, each: [{ policy: tokens, cost: { tokens: 1 } }, { policy: tokens, cost: { tokens: 3 } }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
+    - inFlight: { atLeast: 4 }
+    - { usage: { policy: tokens }, expect: { limits.1.used: 48 } }
+
+  lists with permits call at once:
+    - open: { url: [slow] }
+    - scheduleMany:
+        count: 24
+        each:
+          - requests: [{ policy: pool }, { policy: many, key: odd }]
+          - requests: [{ policy: pool }, { policy: many, key: even }]
+    - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
+    - inFlight: { atLeast: 4 }
+    - { usage: { policy: pool }, eventually: true, expect: { limits.0.held: 0 } }
+
+  jobs under a leaky bucket call at once if its gap is shorter than a round trip:
+    - open: { url: [slow] }
+    - scheduleMany: { count: 24, each: [{ policy: steady }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
+    - inFlight: { atLeast: 2 }
+
+  jobs beyond the room do not call:
+    - open: { url: [slow] }
+    - scheduleMany: { count: 40, each: [{ policy: dozen }] }
+    - { outcomes: {}, eventually: true, expect: { allowed: 12, waiting: 28 } }
+    - inFlight: { atLeast: 2, atMost: 7 }
+    - close: { timeoutMs: 600000 }
+    - { outcomes: {}, eventually: true, expect: { allowed: 12, waiting: 0 } }
+
+  close returns the permits of all calls in flight:
+    - open: { url: [slow] }
+    - scheduleMany: { count: 100, each: [{ policy: pool }] }
+    - { inFlight: { atLeast: 4 }, eventually: true }
+    - close: { timeoutMs: 600000 }
+    - { closed: {}, eventually: true, expect: { closed: true } }
+    - { outcomes: {}, eventually: true, expect: { waiting: 0 } }
+    - open: {}
+    - { usage: { policy: pool }, eventually: true, expect: { limits.0.held: 0 } }
 
   a job waits for the end of an outage if its policy denies:
     - open: { url: [counted] }

@@ -96,14 +96,30 @@ function createObstacles(service: string) {
     isHung: false,
     bodies: [] as string[],
     events: [] as ProxyEvent[],
+    /** By path at the address `slow`: the calls of `reserve` that are on their way now, and the most at one time. */
+    reserves: new Map<string, { inFlight: number; most: number }>(),
   };
+  /** Holds a request back. A client may send several calls in one. */
+  async function delay(path: string, body: string, ms: number): Promise<void> {
+    const count = body.match(/"method":"reserve"/g)?.length ?? 0;
+    const reserves = proxy.reserves.get(path) ?? { inFlight: 0, most: 0 };
+    proxy.reserves.set(path, reserves);
+
+    reserves.inFlight += count;
+    reserves.most = Math.max(reserves.most, reserves.inFlight);
+    await new Promise<void>((resolve) => systemTimer.after(ms, resolve));
+    reserves.inFlight -= count;
+  }
+
   const forward =
-    (isLossy: boolean): RequestListener =>
+    ({ isLossy = false, delayMs = 0 } = {}): RequestListener =>
     async (request, response) => {
       try {
         const body = await text(request);
-        proxy.bodies.push(body);
         const path = request.url ?? "";
+        if (delayMs > 0) await delay(path, body, delayMs);
+
+        proxy.bodies.push(body);
         proxy.events.push({ path, kind: body.includes('"calls":[]') ? "probe" : "call" });
 
         if (proxy.isCut) return void response.destroy();
@@ -124,9 +140,9 @@ function createObstacles(service: string) {
       }
     };
   const listeners: Record<string, RequestListener> = {
-    counted: forward(false),
-    lossy: forward(true),
-    slow: (request, response) => systemTimer.after(100, () => forward(false)(request, response)),
+    counted: forward(),
+    lossy: forward({ isLossy: true }),
+    slow: forward({ delayMs: 100 }),
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),

@@ -25,9 +25,11 @@ interface Run {
   /** The default key: the name of the case. */
   readonly key: string;
   readonly startedMs: number;
-  /** Its own path at the address `counted`. A probe has no policy that would show its sender. */
+  /** Its own path at the addresses `counted` and `slow`. A probe has no policy that would show its sender. */
   readonly path: string;
   port?: number;
+  /** The names of the jobs of the last step `scheduleMany`. */
+  jobs?: string[];
   failure?: Error;
 }
 
@@ -95,6 +97,14 @@ async function take(run: Run, step: Step): Promise<Fields> {
   const [name, given] = Object.entries(step)[0] as [string, Fields];
   if (name === "open") return driver.ask(name, optionsOf(run, given));
   if (name === "get") return request(run, given);
+  if (name === "scheduleMany") return scheduleMany(run, given);
+  if (name === "outcomes") return countOutcomes(run);
+  if (name === "inFlight") {
+    const most = addresses.proxy.reserves.get(`${run.path}/v1/batch`)?.most ?? 0;
+    const isInRange = most >= Number(given.atLeast) && most <= Number(given.atMost ?? most);
+    assert.ok(isInRange, `${most} calls were in flight at once`);
+    return {};
+  }
   if (name === "keys") {
     for (const [forwardedFor, key] of Object.entries(given))
       assert.equal((await request(run, { forwardedFor })).body, key, forwardedFor);
@@ -136,6 +146,26 @@ async function take(run: Run, step: Step): Promise<Fields> {
   return result;
 }
 
+/** Schedules jobs whose work ends at once. They take turns with the requests in `each`. */
+async function scheduleMany(run: Run, { count, each }: Fields): Promise<Fields> {
+  const requests = each as Fields[];
+  run.jobs = Array.from({ length: Number(count) }, () => randomUUID());
+  for (const [index, job] of run.jobs.entries()) {
+    await take(run, { schedule: { job, ...requests[index % requests.length] } });
+    await take(run, { finish: { job } });
+  }
+  return {};
+}
+
+async function countOutcomes({ driver, jobs = [] }: Run): Promise<Fields> {
+  const results: Fields[] = [];
+  for (const job of jobs) results.push(await driver.ask("job", { job }));
+  return {
+    allowed: results.filter(({ allowed }) => allowed).length,
+    waiting: results.filter(({ allowed, error }) => allowed === undefined && !error).length,
+  };
+}
+
 /** By default a client calls the service, has all permissions, and has time for a busy machine. */
 function optionsOf(
   run: Run,
@@ -143,7 +173,7 @@ function optionsOf(
 ): Fields {
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
   const urls = (url as string[]).map(
-    (name) => addresses.urls[name] + (name === "counted" ? run.path : ""),
+    (name) => addresses.urls[name] + (["counted", "slow"].includes(name) ? run.path : ""),
   );
   return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };
 }
