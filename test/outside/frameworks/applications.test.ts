@@ -239,7 +239,7 @@ test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
       await page.goto("about:blank");
       await terminal.write(
         "server/middleware/rate-limit.js",
-        block("import ").replace("capacity: 3", "capacity: 9"),
+        block("import ").replace("limit: 3", "limit: 9"),
       );
       const { ratelimit } = await eventually(async () => {
         const headers = (await page.request.get("/api/price")).headers();
