@@ -1,6 +1,7 @@
-import { setImmediate } from "node:timers/promises";
 import v8, { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+
+const NOISE_BYTES = 20_000;
 
 /** Returns the bytes of the heap after a garbage collection. */
 export function heapUsed(): number {
@@ -14,11 +15,10 @@ export function heapUsed(): number {
  * ticks after a collection. A baseline that still includes them would hide as much growth.
  */
 export async function settledHeapUsed(): Promise<number> {
-  const NOISE_BYTES = 20_000;
   for (;;) {
     const earlier = heapUsed();
-    await setImmediate();
-    await setImmediate();
+    await new Promise(setImmediate);
+    await new Promise(setImmediate);
     const later = heapUsed();
     if (later > earlier - NOISE_BYTES) return later;
   }
