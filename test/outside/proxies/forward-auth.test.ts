@@ -19,6 +19,7 @@ import { WebSocketServer } from "ws";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { accepted, load } from "../../../packages/server/test/config/support.ts";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
+import { callFourTimes, openEmptyPage } from "./other-origin.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/forward-auth.md", import.meta.url), "utf8");
 const PROXIES = [
@@ -56,6 +57,8 @@ async function startProxy(
   edit = patiently,
 ): Promise<string> {
   const application = createServer({ maxHeaderSize: 65_536 }, async (request, response) => {
+    response.setHeader("Access-Control-Allow-Origin", "*");
+    response.setHeader("Access-Control-Allow-Headers", "X-Api-Key");
     response.statusCode = Number(request.headers["x-status"] ?? 200);
     response.end(JSON.stringify({ headers: request.headers, body: await text(request) }));
   });
@@ -139,7 +142,6 @@ const WEBSOCKET = {
 const VISITS: readonly Visit[] = [
   ["a page", 200, {}],
   ["HEAD", 200, { method: "HEAD" }],
-  ["a preflight", 200, { method: "OPTIONS" }],
   ["19.5 kB of cookies", 200, { headers: { cookie: COOKIES } }],
   ["a long query", 200, { path: `/search?q=${"q".repeat(12_000)}` }],
   ["an encoded path", 200, { path: "/caf%C3%A9/a%20b" }],
@@ -319,6 +321,23 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const alone = await fetch(url, { method: "POST", body: "text" });
     assert.equal(alone.status, ifDown);
     if (alone.ok) assert.match(await alone.text(), /"body":"text"/);
+  });
+
+  test(`${name} counts preflights apart, and a script of another origin reads the denial`, async (context) => {
+    const page = await openEmptyPage(context);
+    const tidegate = await startTidegate(context, YAML.replaceAll("visitors", "start"));
+    const url = await startProxy(context, name, tidegate.port, (file) =>
+      patiently(file)
+        .replace("[set-plan,", "[cors, set-plan,")
+        .replace("https://app.example.com", new URL(page.url()).origin),
+    );
+    await tidegate.reload(YAML.replace("capacity: 200, refill: 20/s", "capacity: 5, refill: 1/h"));
+
+    assert.deepEqual(await callFourTimes(page, url), ["200", "200", "200", "429 with a wait"]);
+
+    // The four preflights have left one of the five units.
+    const sendOptions = async () => (await fetch(url, { method: "OPTIONS" })).status;
+    assert.deepEqual([await sendOptions(), await sendOptions()], [200, 429]);
   });
 
   test(`${name} sends its token and all parts of a key, and passes the request on`, async (context) => {

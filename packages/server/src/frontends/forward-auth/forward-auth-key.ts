@@ -49,6 +49,26 @@ export function proxyAsClient(
     : undefined;
 }
 
+/** Whether the key has the last of several addresses in X-Forwarded-For, which is then probably a load balancer. */
+export function countsUntrustedHop(
+  { key, trustedHops }: ForwardAuthEndpoint,
+  headers: IncomingHttpHeaders,
+): boolean {
+  const forwardedFor = headers["x-forwarded-for"]?.toString();
+  if (!forwardedFor?.includes(",")) return false;
+
+  const usesAddress = key.some(
+    (part) =>
+      part === "ip" || (part.startsWith("header:") && !headers[part.slice("header:".length)]),
+  );
+  if (!usesAddress) return false;
+
+  // A proxy that has found the client itself, as nginx does with set_real_ip_from, appends that address again.
+  const hops = forwardedFor.split(",").map((hop) => hop.trim());
+  const counted = forwardedAddress(forwardedFor, proxiesOf(trustedHops)).trim();
+  return hops.indexOf(counted) === hops.length - 1;
+}
+
 /** `trustedHops` are the proxies in front of the one that asks the endpoint. */
 function proxiesOf(trustedHops: TrustedProxies): TrustedProxies {
   return typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;

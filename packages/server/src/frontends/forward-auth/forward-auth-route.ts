@@ -10,18 +10,24 @@ import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { forwardAuthKey, proxyAsClient } from "./forward-auth-key.ts";
+import { countsUntrustedHop, forwardAuthKey, proxyAsClient } from "./forward-auth-key.ts";
 import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
+
+const UNTRUSTED_HOP =
+  "A forward auth request has several addresses in X-Forwarded-For, and the last is not a trusted hop. If your proxy " +
+  "is behind a load balancer, all clients share one limit until you trust it, as in trustedHops: 1 or " +
+  "trustedHops: [10.0.0.0/8]. Otherwise the other addresses are forged and were ignored.";
 
 /** Creates the route of all endpoints. It throws a ProblemError if the proxy is configured wrongly. */
 export function createForwardAuthRoute(
   context: FrontendContext,
   endpointOf: EndpointLookup,
 ): AnsweringRoute {
-  const { limiter, metrics, timers, tracing } = context;
+  const { limiter, logger, metrics, timers, tracing } = context;
   const observe = metrics.timer("http", "forward-auth");
+  let hasWarnedOfHop = false;
   return {
     method: "GET",
     async answer(request) {
@@ -35,6 +41,12 @@ export function createForwardAuthRoute(
         cost,
         plan: choosePlan(context, endpoint, request),
       };
+      // Any client may cause this with a forged header, so it is one line in the log and no problem of the node.
+      if (!hasWarnedOfHop && countsUntrustedHop(endpoint, headers)) {
+        hasWarnedOfHop = true;
+        logger.warn({ path: pathOf(request) }, UNTRUSTED_HOP);
+      }
+
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
       const decision = await limiter.check(asked);
       const proxy = decision.allowed ? undefined : proxyAsClient(endpoint, headers);

@@ -60,6 +60,25 @@ for (const trustedHops of [1, ["10.0.0.0/8"]]) {
   });
 }
 
+for (const [settings, hops, warnings] of [
+  [{}, "192.0.2.1, 10.0.0.1", 1],
+  [{ trustedHops: ["172.16.0.0/12"] }, "192.0.2.1, 10.0.0.1", 1],
+  [{ key: ["header:x-absent"] }, "192.0.2.1, 10.0.0.1", 1],
+  [{ key: ["header:host"] }, "192.0.2.1, 10.0.0.1", 0],
+  [{ trustedHops: 1 }, "203.0.113.9, 192.0.2.1, 10.0.0.1", 0],
+  [{}, "192.0.2.1, 192.0.2.1", 0],
+  [{}, "192.0.2.1", 0],
+] satisfies [Partial<ForwardAuthEndpoint>, string, number][]) {
+  test(`${hops} causes ${warnings} warnings about an untrusted hop, with ${JSON.stringify(settings)}`, async (context) => {
+    const { ask, log } = await start(context, {
+      forwardAuth: { web: { ...ENDPOINT, ...settings } },
+    });
+    await ask("web", { "x-forwarded-for": hops });
+    await ask("web", { "x-forwarded-for": hops });
+    assert.equal(JSON.stringify(log.lines).split("not a trusted hop").length - 1, warnings);
+  });
+}
+
 test("an endpoint chooses the status of its denials", async (context) => {
   const file = (status: number) =>
     `${FILE}forwardAuth: { web: { policy: api, key: ip, deniedStatus: ${status} } }`;
