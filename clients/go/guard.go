@@ -13,7 +13,7 @@ import (
 // the authors of middleware.
 type Guard[R any] struct {
 	Policy string
-	Key    func(R) string // the default, also for "", is the client's IP address
+	Key    func(R) string // the default, also for "", is the client's IP address; authenticate before it runs
 	Cost   func(R) Cost
 	Plan   func(R) string // if the policy lacks the plan, its own limits apply, with a warning
 	Limits func(R) []Limit
@@ -51,6 +51,14 @@ type Peer struct {
 	ForwardedFor []string // the values of X-Forwarded-For
 }
 
+// forwardsForOthers reports whether the peer has sent X-Forwarded-For, and is not in it. A middleware such as chi's
+// RealIP replaces the peer by an entry of the header, and leaves the header in place.
+func (p Peer) forwardsForOthers() bool {
+	forwarded := strings.Join(p.ForwardedFor, ",")
+	isPeer := func(hop string) bool { return parseAddress(hop) == parseAddress(p.Address) }
+	return forwarded != "" && !slices.ContainsFunc(strings.Split(forwarded, ","), isPeer)
+}
+
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
 // extends the permits meanwhile. It settles afterwards, also after a panic. After an error it does not call
 // respond. It logs a mistake.
@@ -61,12 +69,17 @@ func (g Guard[R]) Serve(
 		respond(ctx, Decision{Allowed: true})
 		return nil
 	}
-	reservation, err := g.decide(ctx, client, r, peer)
+	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
+	request.Limits = optional(g.Limits, r)
+	reservation, err := g.decide(ctx, client, request, peer)
 	if err != nil {
 		if ctx.Err() == nil {
 			client.remote.Logger.ErrorContext(ctx, "The rate limiter failed.", "policy", g.Policy, "error", err)
 		}
 		return err
+	}
+	if request.Cost != Units(0) {
+		ctx = recordCount(ctx, client, g.Policy, reservation.Key)
 	}
 	if err := reservation.awaitStart(ctx); err != nil {
 		return err
@@ -81,9 +94,7 @@ func (g Guard[R]) Serve(
 	return nil
 }
 
-func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*Reservation, error) {
-	request := Request{Policy: g.Policy, Key: optional(g.Key, r), Cost: optional(g.Cost, r), Plan: optional(g.Plan, r)}
-	request.Limits = optional(g.Limits, r)
+func (g Guard[R]) decide(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
 	if request.Key == "" {
 		return g.decideByAddress(ctx, client, request, peer)
 	}
@@ -92,6 +103,12 @@ func (g Guard[R]) decide(ctx context.Context, client *Client, r R, peer Peer) (*
 
 func (g Guard[R]) decideByAddress(ctx context.Context, c *Client, request Request, peer Peer) (*Reservation, error) {
 	address, isProxy := g.clientAddress(peer)
+	if address == peer.Address && !isProxy && peer.forwardsForOthers() {
+		c.remote.warnOnce("A request has an X-Forwarded-For header, but did not come from a trusted proxy. " +
+			"If this application is behind a proxy, all clients share one limit until you trust it, " +
+			"with TrustProxy: 1 or with its IP range in TrustedProxies. Otherwise the header is forged and was ignored.")
+	}
+
 	var err error
 	if request.Key, err = addressKey(address, cmp.Or(g.IPv6Prefix, 64)); err != nil {
 		return nil, err
@@ -139,6 +156,20 @@ func optional[R, T any](option func(R) T, r R) (value T) {
 		value = option(r)
 	}
 	return value
+}
+
+// A countKey marks the context of a request that a middleware has counted. Clients with the same URLs share counts.
+type countKey struct{ urls, policy, key string }
+
+// recordCount returns a context with the mark of this count. It warns if an outer middleware has left the same mark.
+func recordCount(ctx context.Context, client *Client, policy, key string) context.Context {
+	count := countKey{strings.Join(client.remote.URLs, " "), policy, key}
+	if ctx.Value(count) != nil {
+		client.remote.warnOnce(`The policy "` + policy + `" counted one request twice under the same key, ` +
+			"so callers get half of its limit. The middleware is mounted twice on the path of that request, " +
+			"for instance on the application and on a route: remove one of them, or give each its own policy.")
+	}
+	return context.WithValue(ctx, count, true)
 }
 
 type decisionKey struct{}

@@ -101,6 +101,13 @@ func (r *remote) warn(message string) {
 	}
 }
 
+// warnOnce logs a message once in the life of the client.
+func (r *remote) warnOnce(message string) {
+	if _, wasLogged := r.warnedAt.LoadOrStore(message, time.Now()); !wasLogged {
+		r.Logger.Warn(message)
+	}
+}
+
 // reservation reads the answer to a call of a batch that has ended.
 func (r *remote) reservation(sent *batch, index int) (*Reservation, error) {
 	if sent.err != nil {

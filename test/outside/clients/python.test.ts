@@ -76,6 +76,9 @@ describe("the Python client", { concurrency: 2 }, () => {
   test("leaves the features of Flask and Django alone", () =>
     run("test/outside/clients", "python-frameworks.py"));
 
+  test("counts the right caller, and warns about set-ups that do not", () =>
+    run("test/outside/clients", "python-callers.py"));
+
   test("shares one limit among the workers that gunicorn forks", async (t) => {
     const address = `127.0.0.1:${await freePort()}`;
     // Each request ends its worker, so the next one meets a new fork.

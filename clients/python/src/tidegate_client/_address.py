@@ -39,10 +39,23 @@ def client_address(peer: str, forwarded_for: str, proxies: Proxies) -> tuple[str
     return hops[0], True
 
 
-def parse_address(text: str) -> IPv4Address | IPv6Address:
+def is_untrusted_proxy(peer: str, forwarded_for: str, proxies: Proxies) -> bool:
+    """Whether the peer has sent X-Forwarded-For, but counts as the client itself."""
+    if not forwarded_for or client_address(peer, forwarded_for, proxies) != (peer, False):
+        return False
+    # uvicorn and Werkzeug's ProxyFix replace the peer by an entry of the header, and leave the header in place.
+    return bare_address(peer) not in map(bare_address, forwarded_for.split(","))
+
+
+def bare_address(text: str) -> str:
+    """Drops brackets, a port and a zone."""
     match = WITH_PORT.fullmatch(text.strip())
+    return ((match[1] or match[2] or "") if match else text.strip()).partition("%")[0]
+
+
+def parse_address(text: str) -> IPv4Address | IPv6Address:
     try:
-        return ip_address(((match[1] or match[2] or "") if match else text.strip()).partition("%")[0])
+        return ip_address(bare_address(text))
     except ValueError:
         remedy = "behind a proxy, set trust_proxy; without an IP address, pass a key function"
         raise TidegateError(f"key must come from an IPv4 or IPv6 address, got {text[:60]!r}; {remedy}") from None

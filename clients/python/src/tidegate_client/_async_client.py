@@ -13,7 +13,7 @@ from ._batches import abandon, decide_in_batch
 from ._busy_keys import name_of
 from ._callers import bytes_of
 from ._client import Client, Requests, advance, duration
-from ._decision import Cost, Decision, Fields, Json, OnFailure, Settlement, TidegateError, build_body, present
+from ._decision import Cost, Decision, Fields, Json, Key, OnFailure, Settlement, TidegateError, build_body, present
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -95,12 +95,12 @@ class AsyncClient:
         )
 
     async def check(
-        self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
+        self, policy: Requests, key: Key | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
         """See Client.check(). Concurrent checks of a policy share a request."""
         return await decide_in_batch(self._sync, "check", build_body(policy, key, fields) | present(id=id))
 
-    async def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
+    async def peek(self, policy: str, key: Key, **fields: Unpack[Fields]) -> Decision:
         """See Client.peek()."""
         body = build_body(policy, key, fields)
         return await hold(self._sync, body, lambda: self._sync._decide("peek", body))
@@ -132,7 +132,7 @@ class AsyncClient:
         await asyncio.to_thread(self._sync._close, timeout, asyncio.current_task())
 
     def reserve(
-        self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
+        self, policy: Requests, key: Key | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.reserve()."""
         body = build_body(policy, key, fields) | present(ttl=duration(ttl))
@@ -141,7 +141,7 @@ class AsyncClient:
     def schedule(
         self,
         policy: Requests,
-        key: str | None = None,
+        key: Key | None = None,
         *,
         max_wait: float = math.inf,
         ttl: float | None = None,

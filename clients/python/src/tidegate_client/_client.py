@@ -23,6 +23,7 @@ from ._decision import (
     Decision,
     Fields,
     Json,
+    Key,
     OnFailure,
     Settlement,
     TidegateError,
@@ -114,19 +115,22 @@ class Client:
             Remote(urls, token, ssl, timeout), Fallback(on_service_failure, expected_clients)
         )
         self._processes: dict[int, Process] = {}
+        # For the middlewares: two clients with the same URLs share their counts, and each warning is logged once.
+        self._urls = frozenset(one.rstrip("/") for one in urls)
+        self._logged_warnings: set[str] = set()
 
     def check(
-        self, policy: Requests, key: str | None = None, *, id: str | None = None, **fields: Unpack[Fields]
+        self, policy: Requests, key: Key | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
         """Takes the cost if the request is allowed. A repetition with the same id is charged once."""
         return self._decide("check", build_body(policy, key, fields) | present(id=id))
 
-    def peek(self, policy: str, key: str, **fields: Unpack[Fields]) -> Decision:
+    def peek(self, policy: str, key: Key, **fields: Unpack[Fields]) -> Decision:
         """Returns the decision of a check, and takes nothing."""
         return self._decide("peek", build_body(policy, key, fields))
 
     def reserve(
-        self, policy: Requests, key: str | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
+        self, policy: Requests, key: Key | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractContextManager[Decision]:
         """Takes an estimate and permits if the request is allowed, and settles them when the block ends."""
         body = build_body(policy, key, fields) | present(ttl=duration(ttl))
@@ -135,7 +139,7 @@ class Client:
     def schedule(
         self,
         policy: Requests,
-        key: str | None = None,
+        key: Key | None = None,
         *,
         max_wait: float = math.inf,
         ttl: float | None = None,
@@ -185,7 +189,7 @@ class Client:
         """Restarts the ttl, which the client also does by itself. False if the reservation is not held any more."""
         return any(callable(held) or self._own.keeper.extend(held) for held in reservation._held)
 
-    def usage(self, policy: str, key: str, **choice: Unpack[Choice]) -> Usage:
+    def usage(self, policy: str, key: Key, **choice: Unpack[Choice]) -> Usage:
         """Returns the true counts of a key, or raises UnavailableError."""
         return read_usage(self._own.remote.call("usage", build_body(policy, key, choice))[1]["result"])
 
@@ -194,7 +198,7 @@ class Client:
         bodies = [build_body(requests[at : at + MAX_LIST], None, {}) for at in range(0, len(requests), MAX_LIST)]
         return [read_usage(one) for body in bodies for one in self._own.remote.call("usage", body)[1]["result"]]
 
-    def refund(self, policy: str, key: str, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
+    def refund(self, policy: str, key: Key, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
         """Returns the units that were taken last. In an outage, "local" changes the client's own count."""
         body = build_body(policy, key, fields) | present(id=id)
         try:
@@ -203,7 +207,7 @@ class Client:
             return self._change_fallback("refund", body, error)
 
     def reset(
-        self, policy: str, key: str, *, limit: str | None = None, previous: bool = False, **choice: Unpack[Choice]
+        self, policy: str, key: Key, *, limit: str | None = None, previous: bool = False, **choice: Unpack[Choice]
     ) -> None:
         """Clears the counts of a key, releases its permits and ends its block. In an outage, see refund().
 
@@ -222,11 +226,11 @@ class Client:
             # Otherwise the count of one outage would come back in the next.
             self._own.fallback.change(self._own.remote.catalog, "reset", body, is_outage=False)
 
-    def block(self, policy: str, key: str, seconds: float | str, **choice: Unpack[Choice]) -> None:
+    def block(self, policy: str, key: Key, seconds: float | str, **choice: Unpack[Choice]) -> None:
         """Denies a key on all nodes. `seconds` may be the text of a Retry-After, which blocks for a day at most."""
         self._change_key("block", build_body(policy, key, choice) | {"duration": duration(seconds)})
 
-    def unblock(self, policy: str, key: str, **choice: Unpack[Choice]) -> None:
+    def unblock(self, policy: str, key: Key, **choice: Unpack[Choice]) -> None:
         """Ends the block of a key, and keeps its counts. Raises TidegateError if an override blocks the key."""
         self._change_key("unblock", build_body(policy, key, choice))
 

@@ -6,7 +6,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import lru_cache
 from typing import Any, Literal, Required, TypedDict, TypeVar
+from uuid import UUID
 
+Key = str | UUID
+"""Identifies a caller. A UUID is the same key as its text."""
 Cost = int | dict[str, int]
 """Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
 OnFailure = Literal["allow", "deny", "local", "share"]
@@ -36,7 +39,7 @@ class CheckRequest(Fields):
     """A request in a list."""
 
     policy: Required[str]
-    key: Required[str]
+    key: Required[Key]
 
 
 class TidegateError(Exception):
@@ -232,7 +235,7 @@ def present(**fields: object) -> Json:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def build_body(policy: str | Sequence[CheckRequest], key: str | None, fields: Mapping[str, Any]) -> Json:
+def build_body(policy: str | Sequence[CheckRequest], key: Key | None, fields: Mapping[str, Any]) -> Json:
     """Returns the body of a request or a list. The client tests it itself, so that an outage hides no mistake."""
     if not isinstance(policy, str):
         if not 0 < len(policy) <= MAX_LIST or key is not None or fields:
@@ -241,6 +244,8 @@ def build_body(policy: str | Sequence[CheckRequest], key: str | None, fields: Ma
         return {"requests": [build_body(one["policy"], one["key"], rests[at]) for at, one in enumerate(policy)]}
     if unknown := fields.keys() - Fields.__optional_keys__:
         raise TidegateError(f"a request may have cost, plan and limits, got {sorted(unknown)}")
+    if isinstance(key, UUID):
+        key = str(key)
     validate_key(key)
     validate_cost("cost", fields.get("cost", 1))
     return present(policy=policy, key=key, **fields)

@@ -2,14 +2,14 @@
 
 import json
 import weakref
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, MutableMapping, Sequence
+from dataclasses import KW_ONLY, dataclass
 from inspect import isawaitable, iscoroutinefunction
 from typing import Any, Generic, Required, TypedDict, TypeVar
 
-from ._address import address_key, client_address, parse_proxies
+from ._address import address_key, client_address, is_untrusted_proxy, parse_proxies
 from ._client import Client
-from ._decision import Cost, Decision, Json, Limits, build_body
+from ._decision import Cost, Decision, Json, Key, Limits, build_body
 from ._fallback import retry_advice
 from ._remote import log
 
@@ -21,6 +21,16 @@ FUNCTIONS = "key", "cost", "plan", "limits"
 PROXY_DENIED = (
     "The trusted proxy %s was denied as a caller, so its clients may share one limit. Trust only proxies, "
     "and make each send X-Forwarded-For. In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+)
+FORWARDED_FOR_IGNORED = (
+    "A request has an X-Forwarded-For header, but did not come from a trusted proxy. If this application is behind a "
+    'proxy, all clients share one limit until you trust it, as in trust_proxy=1 or trust_proxy=["10.0.0.0/8"]. '
+    "Otherwise the header is forged and was ignored."
+)
+COUNTED_TWICE = (
+    'The policy "{}" counted one request twice under the same key, so callers get half of its limit. '
+    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: "
+    "remove one of them, or give each its own policy."
 )
 PAGE = (
     '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">'
@@ -35,8 +45,8 @@ class Options(TypedDict, Generic[R], total=False):
     """
 
     policy: Required[str]
-    key: Of[R, str | int | None]
-    """Default, also for None: the client's IP address."""
+    key: Of[R, Key | int | None]
+    """Default, also for None and "": the client's IP address. To count by user, authenticate before the limit."""
     cost: Cost | Of[R, Cost]
     plan: Of[R, str | None]
     limits: Of[R, Limits | None]
@@ -46,10 +56,12 @@ class Options(TypedDict, Generic[R], total=False):
     ipv6_prefix: int
 
 
-@dataclass(kw_only=True)
+@dataclass
 class Guard(Generic[R]):
+    client: Client
+    _: KW_ONLY
     policy: str
-    key: Of[R, str | int | None] = lambda _: None
+    key: Of[R, Key | int | None] = lambda _: None
     cost: Cost | Of[R, Cost] = 1
     plan: Of[R, str | None] = lambda _: None
     limits: Of[R, Limits | None] = lambda _: None
@@ -99,13 +111,33 @@ class Guard(Generic[R]):
             log.warning(PROXY_DENIED, decision.key)
         return decision
 
+    def record_count(self, body: Json, environ: MutableMapping[str, Any]) -> None:
+        """Records a call in the request's WSGI environ or ASGI scope. Warns if another middleware has made it too."""
+        if body.get("cost") == 0:
+            return
+
+        count = self.client._urls, self.policy, body["key"]
+        earlier_counts = environ.get("tidegate.counts", ())
+        if count in earlier_counts:
+            self._warn_once(COUNTED_TWICE.format(self.policy))
+        environ["tidegate.counts"] = (*earlier_counts, count)
+
+    def _warn_once(self, message: str) -> None:
+        if message not in self.client._logged_warnings:
+            self.client._logged_warnings.add(message)
+            log.warning(message)
+
     def _call(self, name: str, request: R) -> Any:
         return option(request) if callable(option := getattr(self, name)) else option
 
     def _body(self, values: Json, peer: str, forwarded_for: str) -> Json:
-        if (key := values.pop("key")) is None:
+        key = values.pop("key")
+        if key is None or key == "":
             # Starlette's TestClient has this name in place of an address.
             peer = "127.0.0.1" if peer == "testclient" else peer
+            if is_untrusted_proxy(peer, forwarded_for, self._proxies):
+                self._warn_once(FORWARDED_FOR_IGNORED)
+
             address, is_proxy = client_address(peer, forwarded_for, self._proxies)
             key = address_key(address, self.ipv6_prefix)
             if is_proxy:

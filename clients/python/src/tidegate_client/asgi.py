@@ -17,15 +17,19 @@ App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
 class RateLimitMiddleware:
-    """Limits HTTP requests. The decision is in scope["state"]["rate_limit"]."""
+    """Limits HTTP requests. The decision is in scope["state"]["rate_limit"].
+
+    It runs before FastAPI's dependencies. To count by a user whom they authenticate, use tidegate_client.fastapi.
+    """
 
     def __init__(self, app: App, *, client: AsyncClient, **options: Unpack[Options[Scope]]) -> None:
         validate_client(client, AsyncClient)
-        self._app, self._client, self._guard = app, client, Guard(**options)
+        self._app, self._client, self._guard = app, client, Guard(client._sync, **options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
             return await self._app(scope, receive, send)
+        self._guard.record_count(call, scope)
         decision = self._guard.watch(await guard_request(self._client._sync, call))
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:

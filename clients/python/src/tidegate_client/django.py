@@ -22,14 +22,21 @@ View = TypeVar("View", bound=Callable[..., Any])
 
 
 def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Callable[[View], View]:
-    """Returns a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`."""
+    """Returns a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`.
+
+    Django REST framework checks tokens after all middleware. To count its users, put the decorator below @api_view.
+    """
     validate_client(client, Client)
-    guard = Guard(**options)
+    guard = Guard(client, **options)
     for name in guard.async_names():
         setattr(guard, name, async_to_sync(getattr(guard, name)))
 
     def build_body(request: HttpRequest) -> Json | None:
-        return guard.body(request, *addresses_of(request.META))
+        call = guard.body(request, *addresses_of(request.META))
+        if call:
+            # Under ASGI, a middleware around Django has the scope, and not META.
+            guard.record_count(call, getattr(request, "scope", request.META))
+        return call
 
     def decorate(view: View) -> View:
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:

@@ -34,9 +34,12 @@ async def send_denial(request: Request, error: DeniedError) -> Response:
 def rate_limit(
     client: AsyncClient, **options: Unpack[Options[Request]]
 ) -> Callable[..., AsyncIterator[Decision | None]]:
-    """Returns a dependency whose value is the decision, or None for a WebSocket or a skipped request."""
+    """Returns a dependency whose value is the decision, or None for a WebSocket or a skipped request.
+
+    To count by user, list the authentication before it in the same `dependencies`. Those run before the parameters.
+    """
     validate_client(client, AsyncClient)
-    guard = Guard(**options)
+    guard = Guard(client._sync, **options)
 
     # FastAPI also calls the dependencies of a router for its WebSockets, and has no Request for those.
     async def dependency(request: HTTPConnection, response: Response) -> AsyncIterator[Decision | None]:
@@ -44,6 +47,7 @@ def rate_limit(
         if not call:
             yield None
             return
+        guard.record_count(call, request.scope)
         decision = guard.watch(await guard_request(client._sync, call))
         if not decision.allowed:
             request.state.rate_limit = decision

@@ -14,9 +14,12 @@ __all__ = ["limit_requests"]
 
 
 def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Options[Request]]) -> None:
-    """Limits the requests of an application or a blueprint. The decision is in `g.rate_limit`."""
+    """Limits the requests of an application or a blueprint. The decision is in `g.rate_limit`.
+
+    `key` runs before the decorators of a view, and before each `before_request` function that is added later.
+    """
     validate_client(client, Client)
-    guard = Guard(**options)
+    guard = Guard(client, **options)
 
     @app.teardown_request
     def end_without_response(_error: BaseException | None) -> None:
@@ -30,6 +33,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
             return None
         if not (call := guard.body(request, *addresses_of(request.environ))):
             return None
+        guard.record_count(call, request.environ)
         decision = g.rate_limit = guard.watch(client._guard(call))
         if not decision.allowed:
             status, headers, body = build_denial(decision, request.headers.get("accept", ""))

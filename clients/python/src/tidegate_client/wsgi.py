@@ -19,13 +19,14 @@ class RateLimitMiddleware:
 
     def __init__(self, app: WSGIApplication, *, client: Client, **options: Unpack[Options[WSGIEnvironment]]) -> None:
         validate_client(client, Client)
-        self._app, self._client, self._guard = app, client, Guard(**options)
+        self._app, self._client, self._guard = app, client, Guard(client, **options)
         if names := self._guard.async_names():
             raise TypeError(f"{names[0]} must be a function that is not async under WSGI")
 
     def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         if not (call := self._guard.body(environ, *addresses_of(environ))):
             return self._app(environ, start_response)
+        self._guard.record_count(call, environ)
         decision = environ["tidegate.rate_limit"] = self._guard.watch(self._client._guard(call))
         if not decision.allowed:
             status, headers, denial = build_denial(decision, environ.get("HTTP_ACCEPT", ""))

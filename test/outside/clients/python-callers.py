@@ -1,0 +1,107 @@
+"""The key and the warnings of each Python middleware. python.test.ts starts the service."""
+
+import asyncio
+import logging
+import os
+import unittest
+from uuid import uuid4
+
+import fastapi
+import flask
+from django.conf import settings
+from django.http import HttpResponse
+from django.test import RequestFactory
+from starlette.testclient import TestClient
+from tidegate_client import AsyncClient, Client, asgi, wsgi
+from tidegate_client.django import rate_limit as django_limit
+from tidegate_client.fastapi import rate_limit as fastapi_limit
+from tidegate_client.flask import limit_requests
+
+settings.configure()
+URL = os.environ["URL"]
+
+
+# Each function builds an application with an outer and an inner limit, and returns a function that sends it a request.
+def build_fastapi(outer, inner, peer):
+    client = AsyncClient(URL, timeout=20)
+    app = fastapi.FastAPI()
+    app.add_middleware(asgi.RateLimitMiddleware, client=client, **outer)
+    app.get("/", dependencies=[fastapi.Depends(fastapi_limit(client, **inner))])(lambda: "tide")
+    return lambda headers: TestClient(app, client=(peer, 1)).get("/", headers=headers)
+
+
+def build_flask(outer, inner, peer):
+    client = Client(URL, timeout=20)
+    app = flask.Flask(__name__)
+    app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=client, **outer)
+    limit_requests(app, client, **inner)
+    app.get("/")(lambda: "tide")
+    return lambda headers: app.test_client().get("/", headers=headers, environ_base={"REMOTE_ADDR": peer})
+
+
+def build_django(outer, inner, peer):
+    client = Client(URL, timeout=20)
+    view = django_limit(client, **outer)(django_limit(client, **inner)(lambda _: HttpResponse("tide")))
+    return lambda headers: view(RequestFactory().get("/", headers=headers, REMOTE_ADDR=peer))
+
+
+FRAMEWORKS = build_fastapi, build_flask, build_django
+PEERS = (f"10.1.0.{number}" for number in range(1, 255))
+ROOMY = {"policy": "api", "plan": lambda _: "pro"}
+SKIPPED = {"policy": "api", "skip": lambda _: True}
+
+
+class Callers(unittest.TestCase):
+    def assert_warnings(self, text, expected, outer, inner, forwarded_for=""):
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__, outer=outer, inner=inner), self.assertLogs("tidegate_client") as log:
+                # assertLogs fails without any line.
+                logging.getLogger("tidegate_client").info("start")
+                peer = next(PEERS)
+                send = build(outer, inner, peer)
+                headers = {"X-Forwarded-For": forwarded_for.format(peer=peer)} if forwarded_for else {}
+                self.assertEqual([send(headers).status_code, send(headers).status_code], [200, 200])
+                self.assertEqual(sum(text in line for line in log.output), expected)
+
+    def test_an_untrusted_proxy_causes_one_warning(self):
+        for options, forwarded_for, expected in (
+            ({}, "192.0.2.1", 1),
+            ({"trust_proxy": ["172.16.0.0/12"]}, "192.0.2.1", 1),
+            ({"trust_proxy": ["10.0.0.0/8"]}, "192.0.2.1", 0),
+            ({"trust_proxy": 1}, "192.0.2.2", 0),
+            ({"key": lambda _: uuid4()}, "192.0.2.1", 0),
+            ({}, "192.0.2.1, {peer}:443", 0),
+            ({}, "", 0),
+        ):
+            limit = {"policy": "llm", **options}
+            self.assert_warnings("not come from a trusted proxy", expected, limit, limit, forwarded_for)
+
+    def test_a_request_that_counts_twice_causes_one_warning(self):
+        for inner, expected in (
+            (ROOMY, 1),
+            (ROOMY | {"key": lambda _: uuid4()}, 0),
+            (ROOMY | {"cost": 0}, 0),
+            ({"policy": "llm"}, 0),
+            (SKIPPED, 0),
+        ):
+            self.assert_warnings('"api" counted one request twice', expected, ROOMY, inner)
+
+    def test_an_empty_key_is_the_address_and_a_uuid_is_its_text(self):
+        client = Client(URL, timeout=20)
+        for build in FRAMEWORKS:
+            with self.subTest(build.__name__):
+                peer, user = next(PEERS), uuid4()
+                by_address = {"policy": "api", "cost": 3, "key": lambda _: ""}
+                by_user = {"policy": "api", "cost": 3, "key": lambda _: user}
+                self.assertEqual(build(by_address, by_user, peer)({}).status_code, 200)
+                self.assertFalse(client.check("api", peer))
+                self.assertFalse(client.check("api", str(user)))
+
+    def test_calls_take_a_uuid(self):
+        user = uuid4()
+        self.assertEqual(Client(URL, timeout=20).check("api", user).key, str(user))
+        decision = asyncio.run(AsyncClient(URL, timeout=20).check([{"policy": "api", "key": user}]))
+        self.assertEqual(decision.remaining, 1)
+
+
+unittest.main()
