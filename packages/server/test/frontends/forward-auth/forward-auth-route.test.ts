@@ -69,7 +69,7 @@ for (const [settings, hops, warnings] of [
   [{}, "192.0.2.1, 192.0.2.1", 0],
   [{}, "192.0.2.1", 0],
 ] satisfies [Partial<ForwardAuthEndpoint>, string, number][]) {
-  test(`${hops} causes ${warnings} warnings about an untrusted hop, with ${JSON.stringify(settings)}`, async (context) => {
+  test(`${hops} causes ${warnings} warnings about a hop, with ${JSON.stringify(settings)}`, async (context) => {
     const { ask, log } = await start(context, {
       forwardAuth: { web: { ...ENDPOINT, ...settings } },
     });
