@@ -78,6 +78,7 @@ export {
   addSpans,
   addSteps,
   expiryOf,
+  FINE_TIER,
   MINUTE_MS,
   type Span,
   type Step,

@@ -103,7 +103,7 @@ export class ApplicationNode {
     });
     this.#stops.push(
       link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
-      timers.every(ROTATE_EVERY_MS, () => telemetry.rotate()),
+      timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
       timers.every(1_000, publisher.publishIfDue),
       beforeExit(() => void this.close()),
     );

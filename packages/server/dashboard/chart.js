@@ -40,9 +40,11 @@ export function outcomeLines(all) {
 }
 
 /** In seconds. */
-const TICKS = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map(
-  (m) => 60 * m,
-);
+const TICKS = [
+  10,
+  30,
+  ...[1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map((m) => 60 * m),
+];
 
 /** @param {string} name */
 const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
@@ -70,23 +72,44 @@ function whyEmpty(history) {
 }
 
 /**
- * "Now" begins a step before the first request or fault of its hour, so that young traffic fills the chart. All charts
- * of a page begin together.
+ * "Now" begins a step before the first request or fault, so that young traffic fills the chart, but not before
+ * the first node has started. All charts of a page begin together.
  * @param {History} history
  */
-function firstStep({ from, stepMs, policies, events, gaps }) {
+function firstStep({ from, stepMs, firstStartAt = from, policies, events, gaps }) {
   if (currentRange() || gaps.length > 0) return 0;
+  /** @param {string} at */
+  const stepOf = (at) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs);
   const requests = policies
     .map(({ points }) => points.findIndex(({ allowed, denied }) => allowed + denied > 0))
     .filter((index) => index >= 0);
-  const faults = events
-    .filter(({ kind }) => isFault(kind))
-    .map(({ at }) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs));
-  return requests.length > 0 ? Math.max(0, Math.min(...requests, ...faults) - 1) : 0;
+  const faults = events.filter(({ kind }) => isFault(kind)).map(({ at }) => stepOf(at));
+  if (requests.length === 0) return 0;
+
+  const firstActive = Math.min(...requests, ...faults);
+  const hasRunBefore = stepOf(firstStartAt) < firstActive;
+  return Math.max(0, hasRunBefore ? firstActive - 1 : firstActive);
+}
+
+/**
+ * Returns the start of each step, in seconds. The step in which the first node started begins with that start, so that
+ * its traffic is not drawn earlier.
+ * @param {History} history
+ */
+function stepStarts({ from, to, stepMs, firstStartAt = from }) {
+  const step = stepMs / 1_000;
+  const firstStart = secondsOf(firstStartAt);
+  const length = Math.round((secondsOf(to) - secondsOf(from)) / step);
+  return Array.from({ length }, (_, index) => {
+    const start = secondsOf(from) + index * step;
+    return start < firstStart && firstStart < start + step ? firstStart : start;
+  });
 }
 
 /** Nodes may take this long to add a request to the history. */
 const LAG_SECONDS = 20;
+/** Nodes write the last requests of a step within this time after its end. */
+const WRITE_SECONDS = 2;
 
 /**
  * Scales the count of an unfinished step to a whole step, so that steady traffic is a level line. Scaling stops at the
@@ -99,6 +122,23 @@ function estimateLastStep(counts, share) {
   return Math.max(last, Math.min(counts.at(-2) ?? 0, share > 0 ? last / share : Infinity));
 }
 
+/**
+ * Returns the counts to draw: those of steps that the nodes are still writing are estimates.
+ * @param {(number | null)[]} counts @param {History} history
+ */
+function withEstimates(counts, { to, now, stepMs, isUnfinished }) {
+  if (!isUnfinished) return counts;
+  const step = stepMs / 1_000;
+  const elapsed = secondsOf(now) - (secondsOf(to) - step);
+  const share = (elapsed - LAG_SECONDS) / step;
+
+  const ended = counts.slice(0, -1);
+  if (elapsed < WRITE_SECONDS && ended.length > 0) {
+    ended[ended.length - 1] = estimateLastStep(ended, share + 1);
+  }
+  return [...ended, estimateLastStep([...ended, counts.at(-1) ?? null], share)];
+}
+
 /** @param {Props} props */
 function Plot({ title, history, lines, isSmall = false }) {
   const element = useRef(/** @type {HTMLElement | null} */ (null));
@@ -106,10 +146,9 @@ function Plot({ title, history, lines, isSmall = false }) {
   const events = useRef(history.events);
   const from = secondsOf(history.from);
   const step = history.stepMs / 1_000;
-  const steps = Math.round((secondsOf(history.to) - from) / step);
   const end = secondsOf(history.isUnfinished ? history.now : history.to);
   // One more point ends the last step.
-  const times = [...Array.from({ length: steps }, (_, index) => from + index * step), end];
+  const times = [...stepStarts(history), end];
   const first = firstStep(history);
   events.current = history.events.filter(
     ({ at }) => first === 0 || secondsOf(at) >= from + first * step,
@@ -129,10 +168,9 @@ function Plot({ title, history, lines, isSmall = false }) {
   );
   const counted = useRef(counts);
   counted.current = [starts.slice(first), ...counts];
-  const share = history.isUnfinished ? (end - Number(starts.at(-1)) - LAG_SECONDS) / step : 1;
   const columns = counts.map((column) => {
-    const last = estimateLastStep(column, share);
-    return [...column.slice(0, -1), last, last];
+    const drawn = withEstimates(column, history);
+    return [...drawn, drawn.at(-1) ?? null];
   });
   /** @type {uPlot.AlignedData} */
   const data = [times.slice(first), ...columns];
@@ -225,7 +263,7 @@ function drawEvents(plot, events) {
 function plotOptions(lines, { isSmall, isUnfinished }, counted) {
   /** At midnight, the day. @param {number} seconds */
   const clock = (seconds) => {
-    const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").slice(0, 5);
+    const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").replace(/:00$/, "");
     return time === "00:00"
       ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
       : time;

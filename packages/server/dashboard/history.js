@@ -11,14 +11,21 @@ import { useService } from "./service.js";
 /** @import { History, HistoryEvent } from "../src/node/history-resources.ts" */
 /** @typedef {ReturnType<typeof useHistory>} Past */
 
+/** "Now" on a page with charts. The history has steps of ten seconds for a little longer than this. */
+export const CHART_MINUTES = 15;
+
 /**
- * Without a range, `traffic` is that of the last minute, and `history` that of the last hour.
+ * Without a range, `traffic` is that of the last minute, and `history` that of the last `liveMinutes`.
  * @param {{ policy?: string, key?: string, search?: string }} filter
  */
-export function useHistory(filter = {}) {
+export function useHistory(filter = {}, liveMinutes = 60) {
   const { status, version } = useService();
   const range = currentRange();
-  const query = new URLSearchParams({ ...filter, ...(range ?? lastMinutes(60)) });
+  const query = new URLSearchParams({
+    ...filter,
+    ...(range ?? lastMinutes(liveMinutes)),
+    fine: "true",
+  });
   /** @type {ReturnType<typeof useResource<History>>} */
   const { data: history, problem } = useResource(`history?${query}`, version, 10_000);
   const span = history ? `from ${localTime(history.from)} to ${localTime(history.to)}` : "…";
@@ -27,6 +34,7 @@ export function useHistory(filter = {}) {
     history,
     problem,
     isLive: range === undefined,
+    liveMinutes,
     isHashed: range !== undefined && history?.keys === "hashed",
     traffic: range ? (history?.policies ?? []) : status.traffic,
     isPartial: range ? !history?.isOn || history.gaps.length > 0 : status.unknownNodes.length > 0,
@@ -57,7 +65,7 @@ export function Range({ past: { history, problem, isLive } }) {
 }
 
 /** @param {{ past: Past }} props */
-export function Events({ past: { history, isLive } }) {
+export function Events({ past: { history, isLive, liveMinutes } }) {
   // The warning on top has the cause of an outage that lasts.
   const isOnTop = useService().status.degraded.some((line) => line.startsWith("Cause: "));
   /** @param {HistoryEvent} event */
@@ -71,7 +79,7 @@ export function Events({ past: { history, isLive } }) {
     <p>${isOnTop && kind === "outage" && !until ? "Redis is still down." : withLocalTimes(text)}</p>
   </li>`;
   const events = (history?.events ?? []).toReversed().sort(outagesFirst);
-  return html`<${Card} title="Events" aside=${isLive ? "last hour" : "outages first"}>
+  return html`<${Card} title="Events" aside=${isLive ? `last ${liveMinutes} minutes` : "outages first"}>
     <${Rows} items=${events} row=${row} size=${3} empty=${history ? "No events in this range." : "Unknown."} />
   <//>`;
 }

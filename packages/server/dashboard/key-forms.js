@@ -223,7 +223,10 @@ function unblockForm(explanation) {
   };
 }
 
-/** The buttons that end a denial: Unblock and Reset. @param {{ explanation: Explanation }} props */
+/**
+ * The buttons that end a denial: Unblock and Reset. Neither is highlighted, because the key may be an attacker's.
+ * @param {{ explanation: Explanation }} props
+ */
 export function Release({ explanation }) {
   const { open, status } = useService();
   const { policy, override, allowed, blocked } = explanation;
@@ -234,11 +237,7 @@ export function Release({ explanation }) {
   // If only an application has the counts, it may have a block too.
   if (blocked || allowed === undefined) forms.unshift(unblockForm(explanation));
   return (
-    may &&
-    forms.map((form, index) => {
-      const look = allowed === false && index === 0 ? "primary" : "";
-      return html`<button class=${look} onClick=${() => open(form)}>${form.action}</button>`;
-    })
+    may && forms.map((form) => html`<button onClick=${() => open(form)}>${form.action}</button>`)
   );
 }
 

@@ -18,7 +18,7 @@ import {
 } from "./components.js";
 import { duration, exact, linkTo, localTime, plural, withLocalTimes } from "./format.js";
 import { GrantButton, Grants } from "./grants.js";
-import { Events, Range, useHistory } from "./history.js";
+import { CHART_MINUTES, Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, Release, removeOverrideForm } from "./key-forms.js";
 import { currentRange, lastMinutes } from "./range.js";
@@ -32,7 +32,7 @@ export function KeyPage({ query }) {
   const mayChange = useMayChange();
   const id = query.get("id");
   const asked = [...query].filter(([name]) => ["policy", "key", "cost", "plan"].includes(name));
-  const range = currentRange() ?? lastMinutes(15);
+  const range = currentRange() ?? lastMinutes(CHART_MINUTES);
   const request = new URLSearchParams(id ? { id } : { ...Object.fromEntries(asked), ...range });
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${request}`, version);
@@ -102,7 +102,7 @@ function Answer({
 
 /** @param {{ explanation: Explanation }} props */
 function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
-  const past = useHistory({ policy, key });
+  const past = useHistory({ policy, key }, CHART_MINUTES);
   const { history, perStep } = past;
   const range = html`<${Range} past=${past} />`;
   // Other nodes write their history some seconds after they report their traffic.
@@ -124,7 +124,8 @@ function KeyHistory({ explanation: { policy, key, limits, definitions } }) {
         label: isBucket ? `Limit “${name}”, burst + refill` : `Limit “${name}” now`,
         tone: "bad",
         values: Math.round(limit * (isBucket ? 1 + windows : Math.ceil(windows))),
-        refill: isBucket ? Math.round(limit * windows) : 0,
+        // A step of ten seconds may refill less than one unit.
+        refill: isBucket ? Math.round(10 * limit * windows) / 10 : 0,
       };
     })
     .sort((first, second) => first.values - second.values);

@@ -34,14 +34,17 @@ export function NodesPage() {
   };
   const tables = [...new Set(names.map(groupOf))].sort().map((group) => {
     const members = names.filter((name) => groupOf(name) === group);
-    return html`<${Card} key=${group} title=${group} aside=${plural(members.length, "node")}>
+    const noun = group === "Dashboards" ? "dashboard" : "node";
+    return html`<${Card} key=${group} title=${group} aside=${plural(members.length, noun)}>
       <div class="table" role="region" aria-label=${group} tabindex="0"><table>
         <thead><tr>${COLUMNS.map((column) => html`<th scope="col">${column}</th>`)}</tr></thead>
         <tbody>${members.map(row)}</tbody>
       </table></div>
     <//>`;
   });
-  return html`<${PageHead} title="Nodes" note="${plural(names.length, "node")}, as seen by ${own}" />
+  // A dashboard is listed for its problems, but checks no requests, so it does not count as a node.
+  const nodeCount = names.length - nodes.filter(({ isDashboard }) => isDashboard).length;
+  return html`<${PageHead} title="Nodes" note="${plural(nodeCount, "node")}, as seen by ${own}" />
     ${nodes.some(({ application }) => application) && html`<p class="muted">${NOT_JOINED}</p>`}
     ${tables}<${Range} past=${past} /><${Events} past=${past} />`;
 }

@@ -14,7 +14,7 @@ import {
   useFilter,
 } from "./components.js";
 import { plural } from "./format.js";
-import { Events, Range, useHistory } from "./history.js";
+import { CHART_MINUTES, Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { useService } from "./service.js";
 import { TopKeys } from "./top-keys.js";
@@ -26,13 +26,12 @@ export function OverviewPage() {
   const { status, policies } = useService();
   const [problem, setProblem] = useState(/** @type {Problem | undefined} */ (undefined));
   const filter = useFilter("Filter policies");
-  const past = useHistory();
+  const past = useHistory({}, CHART_MINUTES);
   if (status.awaitsApplications) return html`<${PageHead} title="Overview" /><${HowToJoin} />`;
   const { unknownNodes } = status;
-  const known = unknownNodes.length > 0 ? `${status.nodes.length} of ` : "";
-  const nodes = past.isLive
-    ? ` on ${known}${plural(status.nodes.length + unknownNodes.length, "node")}`
-    : "";
+  const reporting = status.nodes.filter(({ isDashboard }) => !isDashboard).length;
+  const known = unknownNodes.length > 0 ? `${reporting} of ` : "";
+  const nodes = past.isLive ? ` on ${known}${plural(reporting + unknownNodes.length, "node")}` : "";
   const mostDenied = past.traffic
     .flatMap(({ policy, mostDenied }) => mostDenied.map((entry) => ({ ...entry, policy })))
     .sort((first, second) => second.count - first.count);

@@ -14,7 +14,7 @@ import {
   useSearch,
 } from "./components.js";
 import { plural, withLocalTimes } from "./format.js";
-import { Events, Range, useHistory } from "./history.js";
+import { CHART_MINUTES, Events, Range, useHistory } from "./history.js";
 import { html } from "./html.js";
 import { overrideForm, removeOverrideForm } from "./key-forms.js";
 import { policyForms } from "./policy-forms.js";
@@ -27,7 +27,7 @@ import { TopKeys } from "./top-keys.js";
 export function PolicyPage({ query }) {
   const name = query.get("name") ?? "";
   const policy = useService().policies.find((entry) => entry.name === name);
-  const past = useHistory({ policy: name });
+  const past = useHistory({ policy: name }, CHART_MINUTES);
   const traffic = past.traffic.find((one) => one.policy === name);
   if (policy === undefined) {
     return html`<${PageHead} title="Unknown policy" note="The overview lists all policies that you may see." />`;

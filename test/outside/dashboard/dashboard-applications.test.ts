@@ -65,6 +65,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
 
   await joinDashboard(limiter, { name: "shop" });
   await see(page, "burst of 3");
+  await see(page, /last minute on 1 node$/);
   await visit(page, "search?key=eve");
   await see(page, /^Unknown$/);
   const check = () => limiter.check({ policy: "api", key: "eve" });
@@ -92,8 +93,11 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await see(page, "From the code of shop");
   await visit(page, "nodes");
   await see(page.getByRole("region", { name: "shop" }), /^shop@/);
+  await see(page, /^1 node, as seen by/);
   const own = page.getByRole("region", { name: "Dashboards" });
   assert.doesNotMatch(await scrape(adminPort), /policy="|active_clients/);
+  const history = await fetch(`http://127.0.0.1:${adminPort}/admin/v1/history`);
+  assert.doesNotMatch(await history.text(), /Node (?!shop@)\S+ started/);
   assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
   // The dashboard takes no share of the limits in an outage.

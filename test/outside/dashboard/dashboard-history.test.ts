@@ -133,7 +133,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   await legendIs("About 20 s behind", "", "");
   assert.equal(await page.locator("h2").first().innerText(), "Limited now");
   await pointAtLastStep(page);
-  await legendIs("2 Feb, 09:01:00 UTC, so far", "1", "0");
+  await legendIs("2 Feb, 09:01:10 UTC, so far", "1", "0");
   await page.getByRole("link", { name: "1h" }).click();
   await legendIs("Total, last 60 min", "4", "2");
   await visit(page, "key?policy=api&key=ann");
@@ -170,13 +170,14 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   await visit(page, "");
   await eventually(async () => {
     const [times, allowed] = await page.evaluate<number[][]>("window.drawn ?? []");
-    assert.deepEqual(allowed, [0, 6, 6, 6, 6]);
+    assert.deepEqual(allowed, Array(17).fill(1));
+    assert.equal(times![0]! * 1_000, Date.parse(at("09:00")));
     assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
   });
   await visit(page, "?last=1h");
   await see(page.locator(".u-legend"), /^15$/);
   await visit(page, "key?policy=api&key=ann");
-  await page.getByRole("img", { name: "burst + refill 55, Sustained rate 5" }).waitFor();
+  await page.getByRole("img", { name: "burst + refill 51, Sustained rate 0.8" }).waitFor();
   await assertUsable(page);
 });
 
@@ -192,6 +193,18 @@ test("a key whose costly requests are denied is not green, and its form opens wi
   await capacity.fill("8");
   await save(page);
   assert.equal((await check(node, "costly", 0)).limit, 8);
+});
+
+test("the page of a denied or blocked key highlights no button", async (t) => {
+  const node = await startNode(t);
+  await check(node, "guesser", 3);
+  await admin(node, "policies/api/overrides", { key: "scraper", blocked: true });
+  const page = await openDashboard(t, node);
+  for (const [key, name] of Object.entries({ guesser: "Reset", scraper: "Unblock" })) {
+    await visit(page, `key?policy=api&key=${key}`);
+    await page.getByRole("button", { name }).waitFor();
+    assert.deepEqual(await page.locator("main button.primary").allInnerTexts(), []);
+  }
 });
 
 test("a past range shows who shadow mode would deny, and the denials without a key", async (t) => {

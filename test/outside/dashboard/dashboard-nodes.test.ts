@@ -111,7 +111,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await see(page.locator(".tiles"), "+ unknown");
   await check(node, "a");
   await page.reload();
-  await see(page, "per minute, partly unknown");
+  await see(page, "per 10 s, partly unknown");
   await assertUsable(page);
   await pointAtLastStep(page);
   await see(page.locator(".u-legend"), ", so far");

@@ -134,7 +134,7 @@ test("during an attack, support gets from a mail address to a working login in t
   assert.equal(await logIn(...attackers[0]!), false);
 
   await visit(page, "nodes");
-  await see(page, "13 nodes");
+  await see(page, "12 nodes");
   // The page shows three events, and a busy machine may add short outages.
   const headers = { authorization: `Bearer ${TOKEN}` };
   const history = await fetch(new URL("admin/v1/history", page.url()), { headers });

@@ -7,8 +7,11 @@ export interface Timers {
   timestamp(agoMs?: number): string;
   /** Runs `work` once after `ms`. Returns a function that cancels it. */
   after(ms: number, work: () => void): () => void;
-  /** Runs `work` every `ms`, but does not keep the process alive. Returns a function that stops it. */
-  every(ms: number, work: () => void): () => void;
+  /**
+   * Runs `work` every `ms`, but does not keep the process alive. Returns a function that stops it. With `isAligned`, it
+   * runs whenever the wall clock passes a multiple of `ms`, so the first run may come sooner.
+   */
+  every(ms: number, work: () => void, options?: { readonly isAligned: boolean }): () => void;
   /** Runs `work` once, after the event loop has handled all input that has already arrived. */
   afterTick(work: () => void): void;
 }
@@ -21,7 +24,8 @@ export const systemTimers: Timers = {
     const timer = setTimeout(work, ms);
     return () => clearTimeout(timer);
   },
-  every(ms, work) {
+  every(ms, work, options) {
+    if (options?.isAligned) return everyAligned(ms, work);
     const timer = setInterval(work, ms).unref();
     return () => clearInterval(timer);
   },
@@ -29,6 +33,25 @@ export const systemTimers: Timers = {
     setImmediate(work);
   },
 };
+
+function everyAligned(ms: number, work: () => void): () => void {
+  let timer: NodeJS.Timeout;
+
+  function schedule(nowMs: number): void {
+    timer = setTimeout(
+      () => {
+        const firedMs = Date.now();
+        schedule(firedMs);
+        // A timer may fire a moment before the wall clock reaches the multiple. The next one then does the work.
+        if (Math.floor(firedMs / ms) !== Math.floor(nowMs / ms)) work();
+      },
+      ms - (nowMs % ms),
+    ).unref();
+  }
+
+  schedule(Date.now());
+  return () => clearTimeout(timer);
+}
 
 /** For a timeout that must not keep the process alive. */
 export const backgroundTimers: Pick<Timers, "after"> = {

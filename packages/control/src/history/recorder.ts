@@ -17,6 +17,7 @@ import {
   contains,
   EMPTY,
   expiryOf,
+  FINE_TIER,
   MINUTE_MS,
   nameOf,
   pack,
@@ -27,8 +28,8 @@ import {
   unpack,
 } from "./step.ts";
 
-/** Enough for one day, because waiting parts of the same minute are merged. */
-const MAX_PARTS = 1_440;
+/** Enough for one day, because waiting parts of the same minute are merged once their fine steps have expired. */
+const MAX_PARTS = 1_440 + FINE_TIER.keepMs / FINE_TIER.stepMs;
 /** After so many conflicts with other nodes, a part waits for the next ten seconds. */
 const MAX_TRIES = 16;
 /** Failures in a row before a warning is logged. Fewer may only be write conflicts, or the start of an outage. */
@@ -39,7 +40,8 @@ const MAX_REASON = 200;
 
 interface HistoryPart {
   readonly number: number;
-  readonly minuteMs: number;
+  /** The start of its ten seconds, which decides the steps that it belongs to. */
+  readonly sinceMs: number;
   /** A step with the tallies. It is packed if it must wait behind another part. */
   readonly traffic: Promise<Step | string>;
   /** The spans stay unpacked, so that an outage can still be marked as over while the part waits. */
@@ -78,6 +80,7 @@ export class Recorder {
   #failures = 0;
   #reads = 0;
   #lastMinuteMs = 0;
+  #isWriteDue = false;
   /** The start of the current ten seconds. */
   #sinceMs: number;
   /** The spans that are still open, or have ended since `#sinceMs`. */
@@ -91,7 +94,8 @@ export class Recorder {
     this.#stopWatching = options.timers.every(WATCH_MS, () => this.#watch());
     options.telemetry.rotated = (tallies) => {
       this.#record(tallies);
-      this.flush();
+      // All nodes rotate at the same moment. Each writes at its own next tick, so that they do not all collide.
+      this.#isWriteDue = true;
     };
   }
 
@@ -112,7 +116,7 @@ export class Recorder {
     const isAsked = (ms: number) => starts.includes(startOf(ms, stepMs));
     const sinceMs = this.#sinceMs;
     const tallies = isAsked(sinceMs) && (await inSlices(telemetry.tallies(), timers));
-    const parts = this.#parts.filter(({ minuteMs }) => isAsked(minuteMs));
+    const parts = this.#parts.filter((part) => isAsked(part.sinceMs));
     // After a rotation, these tallies are in a part already.
     if (tallies && sinceMs === this.#sinceMs) parts.push(this.#buildPart(tallies));
     let failure: string | undefined;
@@ -126,7 +130,7 @@ export class Recorder {
       const stored = await unpack(packed[index] ?? null);
       const all = [stored];
       for (const part of parts) {
-        if (startOf(part.minuteMs, stepMs) === atMs && !this.#isIn(stored, part))
+        if (startOf(part.sinceMs, stepMs) === atMs && !this.#isIn(stored, part))
           all.push(await this.#buildStep(part));
       }
       steps.push(all.length === 1 ? stored : await inSlices(addSteps(all), timers));
@@ -158,7 +162,7 @@ export class Recorder {
         const step = await this.#buildStep(part);
         const packed = await pack(step, this.#options.timers);
         for (const { stepMs } of TIERS)
-          await this.#write(stepMs, startOf(part.minuteMs, stepMs), step, packed);
+          await this.#write(stepMs, startOf(part.sinceMs, stepMs), step, packed);
         if (this.#parts[0] === part) this.#parts.shift();
       }
       if (this.#failures >= LOGGED_FAILURES) logger.info({}, "writing the history works again");
@@ -208,13 +212,29 @@ export class Recorder {
     this.#spans = this.#spans.filter((span) => !span.isOver);
     this.#sinceMs = this.#now();
     // An idle node writes once a minute, which shows that it is alive.
-    if (tallies.length === 0 && !hasEnded && part.minuteMs === this.#lastMinuteMs) return;
-    this.#lastMinuteMs = part.minuteMs;
+    if (tallies.length === 0 && !hasEnded && minuteOf(part) === this.#lastMinuteMs) return;
+    this.#lastMinuteMs = minuteOf(part);
     this.#number = part.number;
-    const last = this.#parts.at(-1);
-    const joined = last?.minuteMs === part.minuteMs && !last.isSent ? this.#parts.splice(-1) : [];
-    this.#parts.push(last === undefined ? part : this.#packParts([...joined, part]));
+
+    this.#parts.push(this.#parts.length === 0 ? part : this.#packParts([part]));
+    this.#mergeOldParts();
     if (this.#parts.length > MAX_PARTS) this.#parts.shift();
+  }
+
+  /**
+   * Merges waiting parts of the same minute, to bound the memory in a long outage. Recent parts stay apart, or the
+   * traffic of a minute would appear as a peak in one fine step.
+   */
+  #mergeOldParts(): void {
+    const parts = this.#parts;
+    const expiredMs = this.#now() - FINE_TIER.keepMs - FINE_TIER.stepMs;
+    for (let index = parts.length - 1; index > 0; index -= 1) {
+      const earlier = parts[index - 1]!;
+      const later = parts[index]!;
+      if (later.sinceMs <= expiredMs && !earlier.isSent && minuteOf(earlier) === minuteOf(later)) {
+        parts.splice(index - 1, 2, this.#packParts([earlier, later]));
+      }
+    }
   }
 
   #buildPart(tallies: readonly PolicyTally[]): HistoryPart {
@@ -231,7 +251,7 @@ export class Recorder {
     }));
     return {
       number: this.#number + 1,
-      minuteMs: startOf(sinceMs, MINUTE_MS),
+      sinceMs,
       traffic: inSlices(steps, timers).then((kept) => ({ ...EMPTY, tallies: kept })),
       spans: [...this.#spans],
     };
@@ -285,6 +305,11 @@ export class Recorder {
     const outage = this.#outage();
     if (outage !== undefined) Object.assign(outage, { seenMs: this.#now(), isOver: !isDown });
     else if (isDown) this.#begin("outage", readiness.reason?.slice(0, MAX_REASON));
+
+    if (this.#isWriteDue) {
+      this.#isWriteDue = false;
+      this.flush();
+    }
   }
 
   #watchLoss(): void {
@@ -308,6 +333,8 @@ export class Recorder {
     return toMs(this.#options.timers.timestamp());
   }
 }
+
+const minuteOf = (part: HistoryPart) => startOf(part.sinceMs, MINUTE_MS);
 
 async function trafficOf(part: HistoryPart): Promise<Step> {
   const traffic = await part.traffic;

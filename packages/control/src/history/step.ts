@@ -1,11 +1,12 @@
-// A step of the history: the traffic of all policies and the events in a minute, ten minutes or an hour. It is stored
-// as one compressed string of a bounded size.
+// A step of the history: the traffic of all policies and the events in ten seconds, a minute, ten minutes or an
+// hour. It is stored as one compressed string of a bounded size.
 
 import { hash } from "node:crypto";
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
 import { inSlices, mapSteps, type Steps, systemTimers, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
+import { ROTATE_EVERY_MS } from "../traffic/distinct-keys.ts";
 import {
   addTallies,
   groupsOf,
@@ -19,8 +20,12 @@ import {
 export const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
 
+/** The steps of the dashboard's live charts. Each holds one rotation of the nodes' traffic. */
+export const FINE_TIER = { stepMs: ROTATE_EVERY_MS, keepMs: 20 * MINUTE_MS } as const;
+
 /** Each request is counted in one step of each length. */
 export const TIERS = [
+  FINE_TIER,
   { stepMs: MINUTE_MS, keepMs: 2 * DAY_MS },
   { stepMs: 10 * MINUTE_MS, keepMs: 7 * DAY_MS },
   { stepMs: 60 * MINUTE_MS, keepMs: 7 * DAY_MS },
@@ -74,11 +79,16 @@ export const EMPTY: Step = { tallies: [], spans: [], writers: [], level: 0, isCu
 
 export const startOf = (ms: number, stepMs: number) => ms - (ms % stepMs);
 
-export const nameOf = (stepMs: number, atMs: number) => `${stepMs / MINUTE_MS}-${atMs / MINUTE_MS}`;
+/** A name has the length and the start of a step in minutes, as in "10-30025620", or in seconds: "10s-1801537200". */
+export function nameOf(stepMs: number, atMs: number): string {
+  if (stepMs < MINUTE_MS) return `${stepMs / 1_000}s-${atMs / 1_000}`;
+  return `${stepMs / MINUTE_MS}-${atMs / MINUTE_MS}`;
+}
 
 /** Returns the time at which the step of a name expires. */
 export function expiryOf(name: string, keepMs: number): number {
-  const [stepMs, atMs] = name.split("-").map((minutes) => Number.parseInt(minutes, 10) * MINUTE_MS);
+  const unitMs = name.includes("s-") ? 1_000 : MINUTE_MS;
+  const [stepMs, atMs] = name.split("-").map((units) => Number.parseInt(units, 10) * unitMs);
   const tier = TIERS.find((candidate) => candidate.stepMs === stepMs);
   return atMs! + stepMs! + Math.min(keepMs, tier?.keepMs ?? keepMs);
 }

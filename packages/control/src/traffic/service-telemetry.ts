@@ -145,7 +145,7 @@ export class ServiceTelemetry implements InternalTelemetry {
     this.#route(name, policy);
   }
 
-  /** Call this every ten seconds. */
+  /** Call this every ten seconds, aligned to the wall clock, so that each interval is one step of the history. */
   rotate(): void {
     this.keys.rotate();
     let room = MAX_KEYS;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
-import { inSlices, type Steps } from "../../src/base/timers.ts";
+import { inSlices, type Steps, systemTimers } from "../../src/base/timers.ts";
 
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {
@@ -45,4 +45,23 @@ test("a scrape under overload does not take a tick for each metric", async () =>
   });
   assert.match(await metrics.write(timers), /^m99 1$/m);
   assert.equal(timers.ticks, 3);
+});
+
+test("an aligned timer runs once at each multiple of the wall clock, also if it fires early", (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  let wallMs = 47_000;
+  t.mock.method(Date, "now", () => wallMs);
+  const runs: number[] = [];
+  const stop = systemTimers.every(10_000, () => runs.push(wallMs), { isAligned: true });
+  const pass = (timerMs: number, newWallMs: number) => {
+    wallMs = newWallMs;
+    t.mock.timers.tick(timerMs);
+  };
+
+  pass(3_000, 50_200);
+  pass(9_800, 59_999);
+  pass(1, 60_000);
+  stop();
+  pass(10_000, 70_000);
+  assert.deepEqual(runs, [50_200, 60_000]);
 });

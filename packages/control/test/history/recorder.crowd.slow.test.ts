@@ -55,7 +55,7 @@ for (const [name, keyOf] of Object.entries(KEYS))
       for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
       await record(keys);
     }
-    const [text] = await store.get(NAMES);
+    const [text] = await store.get([nameOf(60_000, Date.parse(at("03:00")))]);
     t.diagnostic(`${text!.length} bytes`);
     const { keys } = (await unpack(text!)).tallies[0]!;
     assert.equal(keys.length, 500);

@@ -91,5 +91,5 @@ test("a week of 100 busy policies is within the bound", {
   }
   const bytes = (await used()) - before;
   context.diagnostic(`${(bytes / 1e6).toFixed(1)} MB`);
-  assert.ok(bytes < 85e6);
+  assert.ok(bytes < 87e6);
 });

@@ -116,7 +116,8 @@ test("a start deletes the steps that are too old now, or all if the history is o
   jump(at("06:00"));
   await node.check("bob");
   await node.service.drain();
-  const namesAt = (time: string) => TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time))));
+  const namesAt = (time: string) =>
+    TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time)))).sort();
   const hasOnly = (names: string[]) =>
     eventually(() =>
       assert.deepEqual(
@@ -166,6 +167,7 @@ test("a reader sees only its policies, with the denials of shadow mode", async (
 test("a wrong question names its field", async (context) => {
   const { history } = await startRecording(context, {}, systemTimers);
   await assert.rejects(history({ key: "a" }), /400 policy must be/);
+  await assert.rejects(history({ fine: "yes" }), /400 fine must be true or false/);
   await assert.rejects(history({ from: "03:00" }), /400 from must be a time with its zone/);
   await assert.rejects(
     history({ from: at("04:00"), to: at("03:00") }),
@@ -222,6 +224,52 @@ test("a disk that cannot be written is logged once, and loses nothing", async ()
   assert.equal((await read()).tallies[0]!.denied, 3);
 });
 
+test("a recent range has steps of ten seconds on request, and names the first start", async (context) => {
+  const { timers, jump } = createClock("2027-02-02T03:00:47.000Z");
+  const node = await startRecording(context, {}, timers);
+  await node.check("ann");
+  jump(3_000);
+  await node.check("bob");
+  await node.check("eve");
+  const ask = async (fine: string) => {
+    const range = { from: at("03:00"), to: at("03:01") };
+    const { policies, firstStartAt } = await node.history({ ...range, fine });
+    assert.equal(firstStartAt, "2027-02-02T03:00:47.000Z");
+    return policies[0]!.points.map(({ allowed }) => allowed);
+  };
+  assert.deepEqual(await ask("true"), [0, 0, 0, 0, 1, 2]);
+  assert.deepEqual(await ask("false"), [3]);
+  jump(at("03:21"));
+  assert.deepEqual(await ask("true"), [3]);
+});
+
+test("after a long outage, recent steps have no false peak, and older parts were merged", async () => {
+  const store = stepsInMemory(() => false);
+  let isDown = true;
+  const written: string[] = [];
+  const { deny, rotate, read, recorder } = record({
+    get: store.get,
+    async swap(name, change) {
+      if (isDown) throw new Error("no answer");
+      written.push(name);
+      return store.swap(name, change);
+    },
+  });
+  for (let count = 0; count < 180; count += 1) {
+    deny("a");
+    await rotate();
+  }
+  isDown = false;
+  await recorder.flush().then(recorder.flush);
+
+  const starts = Array.from({ length: 120 }, (_, step) => Date.parse(at("03:10")) + step * 10_000);
+  const { steps } = await recorder.read({ stepMs: 10_000, starts });
+  assert.deepEqual(new Set(steps.map(({ tallies }) => tallies[0]?.denied)), new Set([1]));
+  assert.equal((await read()).tallies[0]!.denied, 180);
+  const oldMinute = nameOf(60_000, Date.parse(at("03:05")));
+  assert.equal(written.filter((name) => name === oldMinute).length, 1);
+});
+
 test("a changed key reaches no terminal, and no history without plain keys", async (context) => {
   for (const keys of ["plain", "off"]) {
     const { node } = await withFile(context, { keys });
@@ -248,7 +296,9 @@ test("a write whose answer is lost counts once", async () => {
   for (let count = 1; count <= 6; count += 1) {
     deny("a");
     await rotate();
-    for (const { stepMs } of TIERS) assert.equal((await read(stepMs)).tallies[0]!.denied, count);
+    for (const { stepMs } of TIERS) {
+      assert.equal((await read(stepMs)).tallies[0]!.denied, stepMs < 60_000 ? 1 : count);
+    }
   }
   await eventually(async () => {
     await recorder.flush();

@@ -87,7 +87,13 @@ export const history = resource("History", {
   to: time("The end of the last step, which may not have come yet"),
   now: time("The time of this answer, by the clock of the node"),
   isUnfinished: flag("True if the last step has not ended, so that its counts still grow"),
-  stepMs: count("The length of a step: a minute, or more for long and for old ranges"),
+  stepMs: count(
+    "The length of a step: a minute, more for long and for old ranges, or ten seconds with `fine`",
+  ),
+  firstStartAt: optionalOf(
+    time(),
+    "The earliest start of a node that ran in the range. It may be before `from`",
+  ),
   keptFrom: time("Nothing is kept from before this time"),
   keys: about(v.picklist(["plain", "hashed", "off"]), "The setting history.keys"),
   isOn: flag("False if history is switched off; all lists are then empty"),

@@ -46,6 +46,8 @@ export interface ServiceNode extends WatchedLimiter {
   readonly timers: Timers;
   readonly logger: NodeSurroundings["logger"];
   readonly name: string;
+  /** True for `tidegate dashboard`, which checks no requests. */
+  readonly onlyWatches?: boolean;
   /** True while the node serves the example policies, because it has no configuration file. */
   servesExamples?: boolean;
   /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */

@@ -17,19 +17,24 @@ export const historyQuery = v.strictObject({
   search: parameter("Adds the keys that contain all these words, in any case"),
   from: parameter("A time such as 2027-01-31T03:00:00Z. Default: an hour before `to`"),
   to: parameter("Such a time, or `now`, the default"),
+  fine: parameter(
+    "`true` for steps of ten seconds, if the range begins within the last 20 minutes",
+  ),
 });
 
 export async function getHistory(call: AdminCall): Promise<History> {
-  const { policy, key, search, from, to } = readQuery(historyQuery, call.query);
+  const { policy, key, search, from, to, fine = "false" } = readQuery(historyQuery, call.query);
+  if (fine !== "true" && fine !== "false") throw requestError("fine", "true or false", fine);
   if (key !== undefined && policy === undefined)
     throw requestError("policy", "the name of the key's policy", policy);
   // A policy that was removed still has its history.
   if (policy !== undefined) requirePermission(call, policy);
-  return loadHistory(call, { policy, key, search, ...readRange(call, { from, to }, HOUR_MS) });
+  const range = readRange(call, { from, to }, HOUR_MS);
+  return loadHistory(call, { policy, key, search, isFine: fine === "true", ...range });
 }
 
 type HistoryOf = ReturnType<typeof readRange> &
-  Record<"policy" | "key", string | undefined> & { search?: string | undefined };
+  Record<"policy" | "key", string | undefined> & { search?: string | undefined; isFine?: boolean };
 
 export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: HistoryOf) {
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));

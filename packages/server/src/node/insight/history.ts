@@ -6,10 +6,12 @@ import {
   addSteps,
   addTallies,
   emptyTally,
+  FINE_TIER,
   HISTORY_DEFAULTS,
   type KeyTally,
   type PolicyTally,
   type Recorder,
+  type Span,
   type Step,
   startOf,
   sumOf,
@@ -35,6 +37,8 @@ export interface HistoryQuestion {
   /** With a key, `isShown` is true for one policy. */
   readonly key: string | undefined;
   readonly search?: string | undefined;
+  /** Allows steps of ten seconds. They are six times the work to read, so only charts ask for them. */
+  readonly isFine?: boolean;
   readonly isShown: (policy: string) => boolean;
 }
 
@@ -76,7 +80,7 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const { log } = node.control.changes;
   const changes = await inSlices(changesIn(log, range, asked.isShown, keys === "plain"), timers);
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
-  const spans = addSpans(all.flatMap((step) => step.spans));
+  const spans = collectSpans(all, node);
   const knownMs = isCut ? 0 : Math.min(endMs, nowMs);
   const { events: ofNodes, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   if (silent.length > 0)
@@ -90,7 +94,19 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
     })
     .sort((a, b) => toMs(a.at) - toMs(b.at));
   const traffic = await inSlices(showSteps(steps, starts.map(toIso), asked, recorder), timers);
-  return { ...head, ...traffic, events, gaps: [...gaps] };
+  return { ...head, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
+}
+
+/** A dashboard checks no requests, so its own start is no event of the traffic. */
+function collectSpans(steps: readonly Step[], { name, onlyWatches }: ServiceNode): Span[] {
+  const isOwnLifetime = (span: Span) => span.kind === "node" && span.node === name;
+  const spans = addSpans(steps.flatMap((step) => step.spans));
+  return onlyWatches ? spans.filter((span) => !isOwnLifetime(span)) : spans;
+}
+
+function findFirstStart(spans: readonly Span[]): string | undefined {
+  const starts = spans.filter(({ kind }) => kind === "node").map(({ atMs }) => toIso(atMs));
+  return starts.sort()[0];
 }
 
 function* showSteps(
@@ -117,7 +133,8 @@ function* showSteps(
 function chooseRange(asked: HistoryQuestion, nowMs: number, keepMs: number) {
   const fromMs = Math.max(asked.fromMs, nowMs - keepMs);
   const endMs = Math.min(asked.toMs, nowMs + 1);
-  const { stepMs } = TIERS.find(
+  const tiers = TIERS.filter((tier) => asked.isFine || tier !== FINE_TIER);
+  const { stepMs } = tiers.find(
     (tier) => fromMs >= nowMs - tier.keepMs && endMs - fromMs <= MAX_STEPS * tier.stepMs + 1,
   )!;
   const firstMs = startOf(fromMs, stepMs);
