@@ -75,6 +75,7 @@ export function rateLimit<Name extends string>(
   const hookOf = createRoutes(defaults, rateLimitHook<string>);
 
   const plugin: FastifyPluginCallback = (app, _options, ready) => {
+    rejectUseAsHook(app);
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
 
     // Checks the options of each route at start.
@@ -149,6 +150,16 @@ function rejectInstance(name: string, options: unknown): void {
   throw new TidegateError("INVALID_OPTION", message, { field: name });
 }
 
+/** In other frameworks, a route takes the result of `limitRequests()`. Fastify would call our plugin with a request. */
+function rejectUseAsHook(app: object): void {
+  if ("addHook" in app) return;
+
+  const message =
+    "The rate limit plugin is no hook. To limit only some routes, register it inside the plugin that adds them, " +
+    "or give those routes a rateLimitHook().";
+  throw new TidegateError("INVALID_OPTION", message, { field: "rateLimit" });
+}
+
 /**
  * Fastify runs the hooks of an instance before those of a route, so they cannot see the user whom a route
  * authenticates. This appends `limit` to the hooks of each route instead.
@@ -157,10 +168,21 @@ function addAfterRouteHooks(
   app: FastifyInstance,
   { hook, limit, warn }: { hook: "preValidation" | "preHandler"; limit: Hook; warn: Warn },
 ): void {
+  // After reply.callNotFound(), Fastify runs the "preHandler" hooks of the instance again.
+  const wasSeen = Symbol("this plugin has seen the request");
+  const limitOnce: Hook = (request, reply, done) => {
+    if (wasSeen in request) {
+      done();
+      return;
+    }
+    Reflect.set(request, wasSeen, true);
+    limit(request, reply, done);
+  };
+
   const hasLimit = Symbol("the route has the hook of this plugin");
   app.addHook("onRoute", (route) => {
     // Routes may share their list of hooks and their config, so both are copied.
-    const hooks = [route[hook] ?? [], limit].flat();
+    const hooks = [route[hook] ?? [], limitOnce].flat();
     Object.assign(route, { [hook]: hooks, config: { ...route.config, [hasLimit]: true } });
   });
 
@@ -168,19 +190,19 @@ function addAfterRouteHooks(
   const configOf = createConfigReader();
   app.addHook(hook as "preHandler", (request, reply, done) => {
     const config = configOf(request);
-    if (hasLimit in Object(config) || config?.tidegate === false) {
+    if (hasLimit in Object(config)) {
       done();
       return;
     }
 
-    if (!request.is404) {
+    if (!request.is404 && config?.tidegate !== false) {
       const message =
         `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${hook} hooks run ` +
         "after the limit, which therefore cannot see a user whom they authenticate. Write " +
         "await app.register(...) before you add routes.";
       reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", message);
     }
-    limit(request, reply, done);
+    limitOnce(request, reply, done);
   });
 }
 

@@ -102,6 +102,29 @@ describe("rateLimit on Fastify", () => {
     });
   }
 
+  for (const hook of ["onRequest", "preValidation", "preHandler"] as const) {
+    it(`in ${hook}, does not count a request again if its route calls callNotFound()`, async () => {
+      const { limiter } = createSetup();
+      const app = Fastify();
+      await app.register(rateLimit({ limiter, policy: "api", hook }));
+      app.get("/file", (_request, reply) => reply.callNotFound());
+      app.get("/free", { config: { tidegate: false } }, (_request, reply) => reply.callNotFound());
+
+      for (const url of ["/file", "/free"]) assert.equal((await app.inject(url)).statusCode, 404);
+      assert.equal(await remaining(limiter, "api", "127.0.0.1"), 2);
+    });
+  }
+
+  it("explains how to limit one route if the plugin is used as its hook", async () => {
+    const plugin = rateLimit({ limiter: createSetup().limiter, policy: "login" });
+    const response = await Fastify()
+      .get("/", { preHandler: plugin as never }, ok)
+      .inject("/");
+
+    assert.equal(response.statusCode, 500);
+    assert.match(response.json().message, /is no hook.*register it inside.*rateLimitHook/);
+  });
+
   it("in a later hook, limits a route that was added before the plugin loaded, and warns", async () => {
     const codes: string[] = [];
     const onWarning = ({ code }: { code: string }) => codes.push(code);
