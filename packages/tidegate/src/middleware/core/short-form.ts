@@ -8,7 +8,8 @@ import { optionError, validateName, validateOptions } from "../../options/option
 import { invalid } from "../../options/problem.ts";
 import type { Store } from "../../ports/handles.ts";
 import { isDevServer } from "../../runtime/host.ts";
-import { COMMON_OPTIONS } from "./options.ts";
+import type { Warn } from "./misuse.ts";
+import { COMMON_OPTIONS, requireFunction } from "./options.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
 export interface RequestLimit {
@@ -28,6 +29,8 @@ export interface RequestLimit {
 /** Options of `limitRequests()`: a limit in place of `limiter`, `policy` and `plan`, and all other `Options`. */
 export type ShortForm<Options> = RequestLimit & Omit<Options, "limiter" | "policy" | "plan">;
 
+type AnyShortForm = RequestLimit & { readonly limits?: unknown; readonly onWarning?: Warn };
+
 const LIMIT_OPTIONS = ["limit", "window", "store", "name"];
 const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
 
@@ -36,7 +39,7 @@ const LONG_FORM_OPTIONS = ["limiter", "policy", "plan"];
  * @param extraOptions names of the options that the framework has besides the common ones.
  * @throws TidegateError INVALID_OPTION with the option's name.
  */
-export function toLongForm<Options extends RequestLimit>(
+export function toLongForm<Options extends AnyShortForm>(
   options: Options,
   extraOptions: readonly string[],
 ): Omit<Options, keyof RequestLimit> & { limiter: Limiter; policy: string } {
@@ -50,12 +53,17 @@ export function toLongForm<Options extends RequestLimit>(
   // else, a second call is a second middleware, and may have another store.
   const isReloaded = name !== undefined && isDevServer();
   const singleton = isReloaded ? `limitRequests:${name}` : undefined;
-  const limiter = createLimiter<string>({ singleton, store, policies: { [policy]: { limits } } });
+
+  // The application cannot reach this limiter, so its warnings, as about a failed store, also go to `onWarning`.
+  const { onWarning } = options;
+  const telemetry = onWarning && { onWarning };
+  const policies = { [policy]: { limits } };
+  const limiter = createLimiter<string>({ singleton, store, telemetry, policies });
 
   return { ...middlewareOptions, limiter, policy };
 }
 
-function validateShortForm(options: RequestLimit, extraOptions: readonly string[]): void {
+function validateShortForm(options: AnyShortForm, extraOptions: readonly string[]): void {
   const longFormOption = LONG_FORM_OPTIONS.find((field) => field in Object(options));
   if (longFormOption !== undefined) {
     throw invalid({
@@ -67,6 +75,17 @@ function validateShortForm(options: RequestLimit, extraOptions: readonly string[
 
   const commonOptions = COMMON_OPTIONS.filter((field) => !LONG_FORM_OPTIONS.includes(field));
   validateOptions("limitRequests", options, [...LIMIT_OPTIONS, ...commonOptions, ...extraOptions]);
+  if (options.onWarning !== undefined) requireFunction("onWarning", options.onWarning);
+
+  if (Array.isArray(options.limits)) {
+    throw invalid({
+      path: ["limits"],
+      wrong:
+        "must be a function of the request, because a list would always replace limit and window",
+      remedy:
+        "for several limits at once, pass a createLimiter() to rateLimit() or withRateLimit()",
+    });
+  }
 
   if (options.name !== undefined) {
     validateName("name", options.name);

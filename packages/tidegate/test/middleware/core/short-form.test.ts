@@ -8,13 +8,14 @@ import express from "express";
 import Fastify from "fastify";
 import { Hono } from "hono";
 import Koa from "koa";
-import { memoryStore } from "tidegate";
+import { memoryStore, slidingWindow } from "tidegate";
 import * as forExpress from "tidegate/express";
 import * as forFastify from "tidegate/fastify";
 import * as forFetch from "tidegate/fetch";
 import * as forHono from "tidegate/hono";
 import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
+import { redisStore } from "tidegate/redis";
 import { listen } from "../adapter.ts";
 import { get } from "../contract-setup.ts";
 
@@ -112,6 +113,8 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
         [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"/],
         [{ policy: "api" }, "policy", /rateLimit\(\)/],
         [{ plan: "pro" }, "plan", /rateLimit\(\)/],
+        [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
+        [{ onWarning: "log" }, "onWarning", /a function/],
       ] as [object, string, RegExp][]) {
         const created = createApplication({ limit: 1, window: "1h", ...options });
         await assert.rejects(created, { code: "INVALID_OPTION", field, message });
@@ -119,6 +122,22 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     });
   });
 }
+
+it("limitRequests sends the warnings of its store to onWarning", async () => {
+  const store = redisStore({ url: "redis://127.0.0.1:1" });
+  const warned = Promise.withResolvers<string>();
+  const limited = forFetch.limitRequests(hello, {
+    limit: 1,
+    window: "1h",
+    store,
+    name: "api",
+    key: () => "ada",
+    onWarning: ({ code }) => warned.resolve(code),
+  });
+
+  assert.equal((await limited(new Request("http://localhost"))).status, 200);
+  assert.match(await warned.promise, /^TIDEGATE_STORE_/);
+});
 
 it("the long form points to limitRequests if it gets the numbers of a limit", () => {
   const createMiddlewares = [
