@@ -12,6 +12,7 @@ import {
   positiveInteger,
   validateOptions,
 } from "../options/options.ts";
+import { invalid } from "../options/problem.ts";
 import type { GrantOptions } from "../policy/grant-table.ts";
 import { findGrantedWindow, type Grant, idPairOf, windowsOf } from "../policy/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
@@ -41,6 +42,7 @@ export function readGrant(
   options: GrantOptions,
   { earlier, lastLimits = target.limits, isAddedOnce }: KeyHistory,
 ): Grant {
+  rejectExpiry(options);
   validateOptions("grant", options, ["id", "units", "limit", "at", "periodEnd"]);
   validateId(options.id ?? "");
   const units = positiveInteger("units", options.units, MAX_UNITS);
@@ -86,6 +88,17 @@ export function readGrant(
   const endUs = Math.min(findPeriodEnd(window, atUs, givenEndUs), latestUs);
   const period = { per: window.period, end: formatInstant(endUs) };
   return { ...granted, units, at, period, periodEnd };
+}
+
+/** An override takes an `until`. For a grant, the nearest name would be `units`, which misleads. */
+function rejectExpiry(options: GrantOptions): void {
+  if (!("until" in Object(options))) return;
+
+  throw invalid({
+    path: ["until"],
+    wrong: "is not an option of a grant, which lasts for one period of its limit",
+    remedy: "pass the end of the key's billing period as periodEnd, or leave it out",
+  });
 }
 
 function readTime(field: string, value: GrantOptions["at"]): number | undefined {

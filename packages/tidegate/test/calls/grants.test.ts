@@ -198,7 +198,7 @@ test("a wrong grant is rejected with its field", () => {
     [{ id: "" }, /id must be/],
     [{ at: 1_800_000_000 }, /multiply seconds/],
     [{ periodEnd: "2027-01-29T00:00Z" }, /periodEnd must be after the time of the grant/],
-    [{ until: "2027-01-31T00:00Z" }, /unknown option "until"/],
+    [{ until: "2027-01-31T00:00Z" }, /until is not an option.*one period.*periodEnd/],
     [{ at: "today" }, /at must be/],
   ] as const)
     assert.throws(
