@@ -87,6 +87,12 @@ export function parseDurationWithUnit(
   return milliseconds;
 }
 
+/** Whether a wait is 0, with or without a unit. A computed one, such as `${leftMs}ms`, always has its unit. */
+export function isZeroDuration(value: unknown): boolean {
+  if (typeof value !== "string") return value === 0;
+  return value.startsWith("0") && UNIT_MS.has(value.slice(1));
+}
+
 export function suggestUnits(value: number): string {
   return `a duration with its unit, such as "${value}s" or "${value}ms"`;
 }

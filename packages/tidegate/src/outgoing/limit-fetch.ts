@@ -4,7 +4,7 @@ import { untilAborted } from "../calls/abort.ts";
 import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
 import type { ByRequest } from "../middleware/core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
-import { MAX_WAIT_MS, parseDurationWithUnit } from "../options/duration.ts";
+import { isZeroDuration, MAX_WAIT_MS, parseDurationWithUnit } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { copyFetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
@@ -49,10 +49,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
   if (typeof options.policy !== "function")
     requirePauses(options.limiter, "policy", options.policy);
   const { maxWait = Number.POSITIVE_INFINITY, retries = 2 } = options;
-  const maxWaitMs =
-    maxWait === 0 || maxWait === Number.POSITIVE_INFINITY
-      ? maxWait
-      : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
+  const maxWaitMs = readMaxWait(maxWait);
   const attempt = createAttempt(options);
   const send = (options.fetch ?? fetch) as typeof fetch;
 
@@ -151,10 +148,14 @@ function createAttempt(options: LimitFetchOptions) {
   };
 }
 
+function readMaxWait(maxWait: string | number): number {
+  if (maxWait === Number.POSITIVE_INFINITY) return maxWait;
+  return isZeroDuration(maxWait) ? 0 : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
+}
+
 /** Converts the rest of a call's wait to the option of `schedule`. */
-function toMaxWait(leftMs: number): string | 0 | undefined {
-  if (leftMs === Number.POSITIVE_INFINITY) return undefined;
-  return leftMs === 0 ? 0 : `${leftMs}ms`;
+function toMaxWait(leftMs: number): string | undefined {
+  return leftMs === Number.POSITIVE_INFINITY ? undefined : `${leftMs}ms`;
 }
 
 /** A stream can be sent only once. Old streams of Node, such as those of the package form-data, only have `pipe`. */

@@ -240,12 +240,14 @@ test("a short maxWait ends behind a long one, and a turn that is too late is not
   assert.deepEqual(log.sort(), ["a 0", "c denied 0", "d 0", "e denied 0"]);
 });
 
-test("with a maxWait of 0, requests that fit are all allowed", async () => {
-  const { log, schedule } = create({ isShared: true });
-  schedule("abcde", bucket, { maxWait: 0 });
-  await settled();
-  assert.deepEqual(log.sort(), ["a 0", "b 0", "c 0", "d denied 0", "e denied 0"]);
-});
+for (const maxWait of [0, "0ms", "0s"] as const) {
+  test(`with a maxWait of ${maxWait}, requests that fit are all allowed`, async () => {
+    const { log, schedule } = create({ isShared: true });
+    schedule("abcde", bucket, { maxWait });
+    await settled();
+    assert.deepEqual(log.sort(), ["a 0", "b 0", "c 0", "d denied 0", "e denied 0"]);
+  });
+}
 
 test("a request that no wait would allow is denied at once", async () => {
   const { log, schedule } = create();

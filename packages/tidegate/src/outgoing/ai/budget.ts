@@ -5,7 +5,7 @@ import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { reportError } from "../../middleware/core/call-guard.ts";
 import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
-import { parseDurationWithUnit } from "../../options/duration.ts";
+import { isZeroDuration, parseDurationWithUnit } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
@@ -61,7 +61,9 @@ export class Budget {
     const { limiter, provider, maxWait = 0 } = options;
     if (provider && typeof provider !== "function")
       requirePauses(limiter, "provider", provider.policy);
-    this.#maxWaitMs = maxWait === 0 ? 0 : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
+    this.#maxWaitMs = isZeroDuration(maxWait)
+      ? 0
+      : parseDurationWithUnit("maxWait", maxWait, UP_TO_A_DAY);
     this.#readTimeoutMs = parseDurationWithUnit(
       "readTimeout",
       options.readTimeout ?? "1m",
