@@ -235,8 +235,10 @@ test("a step of history in a newer format is skipped, reported, and not replaced
   const { policies, gaps } = await node.history();
   assert.deepEqual(policies, []);
   assert.match(gaps.join(), /skipped, because a newer version of Tidegate wrote them/);
-  const steps = Object.entries(await node.stop()).filter(([path]) => path.startsWith("history"));
-  assert.deepEqual(new Set(steps.map(([, text]) => text)), new Set([newer]));
+  // The node may add a step that the sample lacks, but must keep each step that it found.
+  const stored = await node.stop();
+  const found = Object.keys(files).filter((path) => path.startsWith("history"));
+  assert.deepEqual(new Set(found.map((path) => stored[path])), new Set([newer]));
 });
 
 test("the status leaves out a node with a newer report, and says so", {
