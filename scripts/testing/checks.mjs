@@ -20,6 +20,11 @@ const biome = (paths) => ({
   program: "@biomejs/biome/bin/biome",
   args: ["check", "--no-errors-on-unmatched", ...paths],
 });
+const LUA_FORMAT = {
+  title: "Format of Lua (StyLua)",
+  program: "@johnnymorganz/stylua-bin/run.js",
+  args: ["--check", "packages/tidegate/src"],
+};
 const TYPES = [types("tsconfig.json"), types("tsconfig.dashboard.json")];
 const IMPORTS = {
   title: "Imports (dependency-cruiser)",
@@ -29,7 +34,7 @@ const IMPORTS = {
 const UNUSED = { title: "Unused code (knip)", program: "knip/bin/knip.js", args: [] };
 
 export function checkAll() {
-  return runChecks([...TYPES, biome(["."]), IMPORTS, UNUSED]);
+  return runChecks([...TYPES, biome(["."]), LUA_FORMAT, IMPORTS, UNUSED]);
 }
 
 /** Checks the types, which are incremental, and lints the changed files. */
@@ -37,7 +42,7 @@ export function checkChanges() {
   const changed = findChangedFiles().filter((path) => existsSync(join(root, path)));
   if (changed.length === 0) return runChecks(TYPES);
   const needsAll = changed.includes("biome.json") || changed.length > MAX_PATHS;
-  return runChecks([...TYPES, biome(needsAll ? ["."] : changed)]);
+  return runChecks([...TYPES, biome(needsAll ? ["."] : changed), LUA_FORMAT]);
 }
 
 async function runChecks(checks) {

@@ -10,10 +10,14 @@ local function calendarWindow()
     period = 1,
     -- It receives the boundaries of one window or of two adjacent ones. One of them contains now.
     create = function(capacity, start, finish, following, keepsPrevious)
-      if following and now >= finish then start, finish = finish, following end
+      if following and now >= finish then
+        start, finish = finish, following
+      end
       return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
     end,
-    decode = function(rule) return match(rule, '^6c[wp],%l+,[%w/_+-]+$') and { 0, 0, 0, match(rule, '^6cp') } end,
+    decode = function(rule)
+      return match(rule, '^6c[wp],%l+,[%w/_+-]+$') and { 0, 0, 0, match(rule, '^6cp') }
+    end,
     impliedId = function(rule)
       local per = match(rule, ',(%l+)')
       return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
@@ -26,12 +30,18 @@ local function calendarWindow()
       if s[at + 1] <= s[at + 4] or s[at] > now and s[at] ~= limit.finish then
         s[at], s[at + 2] = limit.start, limit.finish
       end
-      if s[at + 4] == 0 then return end
+      if s[at + 4] == 0 then
+        return
+      end
       if s[at + 5] <= now then
-        if limit.keepsPrevious and s[at + 5] > s[at] then s[at + 3] = s[at + 4] end
+        if limit.keepsPrevious and s[at + 5] > s[at] then
+          s[at + 3] = s[at + 4]
+        end
         s[at + 1] = s[at + 1] - s[at + 4]
       end
-      if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then s[at + 4], s[at + 5] = 0, 0 end
+      if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then
+        s[at + 4], s[at + 5] = 0, 0
+      end
     end,
     -- Converts the advanced state of a calendar with another start.
     move = function(limit, s, at)
@@ -41,10 +51,16 @@ local function calendarWindow()
       s[at], s[at + 2] = limit.start, limit.finish
     end,
     wait = function(limit, s, at, cost)
-      if cost > limit.capacity then return NEVER end
+      if cost > limit.capacity then
+        return NEVER
+      end
       local missing = s[at + 1] + cost - limit.capacity
-      if cost == 0 or missing <= 0 then return 0 end
-      if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
+      if cost == 0 or missing <= 0 then
+        return 0
+      end
+      if s[at + 5] < s[at + 2] then
+        return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now
+      end
       return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
     end,
     take = takeCount,
@@ -58,18 +74,28 @@ local function calendarWindow()
       else
         giveCount(limit, s, at, units, takenAt)
         s[at + 4] = min(s[at + 4], s[at + 1])
-        if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = max(s[at + 3] - units, 0) end
+        if limit.keepsPrevious and before > 0 and before < longest then
+          s[at + 3] = max(s[at + 3] - units, 0)
+        end
       end
-      if s[at + 4] == 0 then s[at + 5] = 0 end
+      if s[at + 4] == 0 then
+        s[at + 5] = 0
+      end
     end,
     clear = function(s, at)
-      if now < s[at + 5] then s[at + 1], s[at + 4], s[at + 5] = s[at + 1] - s[at + 4], 0, 0 end
-      if now < s[at + 2] then s[at + 1] = s[at + 4] end
+      if now < s[at + 5] then
+        s[at + 1], s[at + 4], s[at + 5] = s[at + 1] - s[at + 4], 0, 0
+      end
+      if now < s[at + 2] then
+        s[at + 1] = s[at + 4]
+      end
     end,
     consumed = countOf,
     unusedFrom = function(limit, s, at)
       local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
-      if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
+      if limit.keepsPrevious and latest > 0 then
+        return latest + 1.25 * (s[at + 2] - s[at])
+      end
       return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
     end,
   }

@@ -11,13 +11,21 @@ local function slidingWindow()
   return {
     width = 3,
     arity = 2,
-    create = function(capacity, window) return { kind = 'sw', capacity = capacity, window = window } end,
-    decode = function(rule, numbersIn) return numbersIn(rule, '^sw,(%d+)$') end,
+    create = function(capacity, window)
+      return { kind = 'sw', capacity = capacity, window = window }
+    end,
+    decode = function(rule, numbersIn)
+      return numbersIn(rule, '^sw,(%d+)$')
+    end,
     advance = function(limit, s, at)
       local window = limit.window
       local passed = now - s[at]
       if passed >= window then
-        if passed < 2 * window then s[at + 2] = s[at + 1] else s[at + 2] = 0 end
+        if passed < 2 * window then
+          s[at + 2] = s[at + 1]
+        else
+          s[at + 2] = 0
+        end
         s[at + 1] = 0
         s[at] = now - now % window
       elseif -passed > window or (passed < 0 and s[at + 1] == 0 and s[at + 2] == 0) then
@@ -26,8 +34,12 @@ local function slidingWindow()
     end,
     wait = function(limit, s, at, cost)
       local capacity = limit.capacity
-      if cost > capacity then return NEVER end
-      if cost == 0 then return 0 end
+      if cost > capacity then
+        return NEVER
+      end
+      if cost == 0 then
+        return 0
+      end
       local window = limit.window
       local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
       if spare < 0 then
@@ -37,8 +49,12 @@ local function slidingWindow()
       end
       -- The longest rest of the window at which `before` weighs at most `spare`.
       local left = math.floor((spare / before) * window)
-      while before * left / window > spare do left = left - 1 end
-      while before * (left + 1) / window <= spare do left = left + 1 end
+      while before * left / window > spare do
+        left = left - 1
+      end
+      while before * (left + 1) / window <= spare do
+        left = left + 1
+      end
       return finish - left - now
     end,
     take = takeCount,
@@ -51,7 +67,11 @@ local function slidingWindow()
       if takenAt >= s[at] then
         local given = min(left, s[at + 1])
         s[at + 1] = s[at + 1] - given
-        if takenAt == NEVER then left = left - given else left = 0 end
+        if takenAt == NEVER then
+          left = left - given
+        else
+          left = 0
+        end
       elseif takenAt < s[at] - limit.window then
         left = 0
       end
@@ -59,22 +79,29 @@ local function slidingWindow()
     end,
     consumed = consumedOfWindow,
     unusedFrom = function(limit, s, at)
-      if s[at + 1] > 0 then return s[at] + 2 * limit.window end
+      if s[at + 1] > 0 then
+        return s[at] + 2 * limit.window
+      end
       return s[at + 2] > 0 and s[at] + limit.window or 0
     end,
   }
 end
 
 -- Returns the start and the units of the window that was written last.
-local function newestWindow(s) return s[1], s[2] end
+local function newestWindow(s)
+  return s[1], s[2]
+end
 
 -- Fills an empty state with the entries of a log.
 local function fillWindow(limit, s, at, entries)
   local start, current, previous = now - now % limit.window, 0, 0
   for _, entry in ipairs(entries) do
     local time, units = unpack(entry)
-    if time >= start then current = current + units
-    elseif now - time < limit.window then previous = previous + units end
+    if time >= start then
+      current = current + units
+    elseif now - time < limit.window then
+      previous = previous + units
+    end
   end
   s[at], s[at + 1], s[at + 2] = start, current, previous
 end

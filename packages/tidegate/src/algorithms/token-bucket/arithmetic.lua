@@ -15,8 +15,12 @@ end
 
 local function consumedOfBucket(limit, s, at)
   local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
-  if untilFullUs < 0 then return 0 end
-  if limit.part == 0 then return ceil(untilFullUs / limit.whole) end
+  if untilFullUs < 0 then
+    return 0
+  end
+  if limit.part == 0 then
+    return ceil(untilFullUs / limit.whole)
+  end
   -- The fewest units that take this long to return. The estimate may be rounded up, so the search begins below it.
   local used = max(ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
   repeat
@@ -29,7 +33,9 @@ local function consumedOfBucket(limit, s, at)
 end
 
 local function takeBucket(limit, s, at, units)
-  if s[at] < now then s[at], s[at + 1] = now, 0 end
+  if s[at] < now then
+    s[at], s[at + 1] = now, 0
+  end
   local product = units * limit.part + s[at + 1] % limit.units
   local part = product % limit.units
   s[at] = s[at] + units * limit.whole + (product - part) / limit.units
@@ -68,15 +74,23 @@ local function tokenBucket()
     -- `units` is false for one unit.
     create = function(capacity, period, units)
       local part, whole = 0, period
-      if units then part, whole = period % units, (period - period % units) / units else units = 1 end
+      if units then
+        part, whole = period % units, (period - period % units) / units
+      else
+        units = 1
+      end
       return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
     end,
-    decode = function(rule, numbersIn) return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$') end,
+    decode = function(rule, numbersIn)
+      return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
+    end,
     advance = function(limit, s, at)
       local untilFullUs = s[at] - now
       local b, units = s[at + 1], limit.units
       -- As in `wait`, the first test spares most calls the exact one.
-      if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then return end
+      if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then
+        return
+      end
       local rest = b % units
       local ceiling = (b - rest) / units
       local product = ceiling * limit.part
@@ -88,13 +102,19 @@ local function tokenBucket()
     end,
     wait = function(limit, s, at, cost)
       local spare, untilFullUs = limit.capacity - cost, s[at] - now
-      if spare < 0 then return NEVER end
-      if untilFullUs < spare * limit.whole or cost == 0 then return 0 end
+      if spare < 0 then
+        return NEVER
+      end
+      if untilFullUs < spare * limit.whole or cost == 0 then
+        return 0
+      end
       local product = spare * limit.part
       local sparePart = product % limit.units
       local spareUs = spare * limit.whole + (product - sparePart) / limit.units
       local more = 0
-      if s[at + 1] % limit.units > sparePart then more = 1 end
+      if s[at + 1] % limit.units > sparePart then
+        more = 1
+      end
       local wait = untilFullUs - spareUs + more
       return wait > 0 and wait or 0
     end,
@@ -102,16 +122,22 @@ local function tokenBucket()
     charge = function(limit, s, at, units)
       local used = consumedOfBucket(limit, s, at)
       local charged = min(units, min(2 * limit.capacity, unitsMax(limit)) - used)
-      if charged > 0 then overdraw(limit, s, at, charged, used + charged) end
+      if charged > 0 then
+        overdraw(limit, s, at, charged, used + charged)
+      end
     end,
     give = function(limit, s, at, units, mark, isUndone)
-      if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
+      if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then
+        return
+      end
       local given = units <= limit.capacity and units or min(units, unitsMax(limit))
       local per, before, b = limit.units, s[at], s[at + 1]
       local product = given * limit.part
       local part = product % per
       local whole = given * limit.whole + (product - part) / per
-      if whole >= mark - now then whole, part = mark > now and mark - now or 0, 0 end
+      if whole >= mark - now then
+        whole, part = mark > now and mark - now or 0, 0
+      end
       local borrowed = b % per < part and 1 or 0
       local tat = before - whole - borrowed
       if tat < now then
@@ -122,7 +148,9 @@ local function tokenBucket()
       return before - tat + (part > 0 and 1 or 0)
     end,
     consumed = consumedOfBucket,
-    unusedFrom = function(limit, s, at) return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at] end,
+    unusedFrom = function(limit, s, at)
+      return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at]
+    end,
   }
 end
 

@@ -1,5 +1,6 @@
 -- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
 
+-- stylua: ignore
 local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, peekState, HAS_PERMIT, peek, onPermit, append,
   readRecord, readPart, unpackNumbers, values = ...
 
@@ -16,7 +17,9 @@ end
 
 -- Appends a status and the state of all keys, as a peek at their costs does, or at a cost of 0.
 local function answerStanding(status, first, last, hasCosts)
-  if status then push(status) end
+  if status then
+    push(status)
+  end
   for i = first, last, 3 do
     local state = states[list[i]] or peekState(list[i])
     append(state, 0, peek(state, hasCosts and list[i + 1] or 0))
@@ -35,19 +38,27 @@ end
 -- Returns false if there is no record.
 local function repeatAnswer(number, first, last, permit, asked, hash)
   local status, recordEnds, _, at, from, to, ownAsked, ownHash = readRecord(number)
-  if not status then return false end
+  if not status then
+    return false
+  end
   if ownAsked ~= asked then
     push(2)
     return true
   end
   local isOver, position, units, ends = status == 'U', from, nil, NEVER
   for i = first, last, 3 do
-    if position >= to then break end
+    if position >= to then
+      break
+    end
     local after, _, _, _, flags = readPart(number, position)
     position = after
     if permit ~= '' and flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits then
       local own, its = onPermit(stateOf(list[i]), 'find', permit)
-      if not own then isOver = true elseif its < ends then units, ends = own, its end
+      if not own then
+        isOver = true
+      elseif its < ends then
+        units, ends = own, its
+      end
     end
   end
   local isAllowed = not isOver and status ~= 'D'
@@ -59,7 +70,9 @@ local function repeatAnswer(number, first, last, permit, asked, hash)
   pushLongStatus(isAllowed and 7 or 6, at, units, ends)
   while from < to do
     local after, _, _, _, _, numbers = readPart(number, from)
-    for offset = numbers, after - 8, 8 do push((unpackNumbers('<d', values[number], offset))) end
+    for offset = numbers, after - 8, 8 do
+      push((unpackNumbers('<d', values[number], offset)))
+    end
     from = after
   end
   return true
@@ -70,10 +83,16 @@ local function answerHeld(first, last, permit)
   local units, ends = nil, NEVER
   for i = first, last, 3 do
     local own, its = nil, nil
-    if policyOf[list[i]].hasPermits then own, its = onPermit(stateOf(list[i]), 'find', permit) end
-    if own and its < ends then units, ends = own, its end
+    if policyOf[list[i]].hasPermits then
+      own, its = onPermit(stateOf(list[i]), 'find', permit)
+    end
+    if own and its < ends then
+      units, ends = own, its
+    end
   end
-  if not units then return false end
+  if not units then
+    return false
+  end
   pushLongStatus(5, now, units, ends)
   answerStanding(nil, first, last)
   return true

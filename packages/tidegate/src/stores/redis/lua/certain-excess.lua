@@ -9,7 +9,9 @@ local function addToTally(state, name, window, minTotal, amount)
   for position = 1, #ledger.entries, ENTRY_SIZE do
     local at, earlier, _, ends, entryName = unpackNumbers(ENTRY, ledger.entries, position)
     if entryName == paddedName then
-      if at == start and ends == start + window then total = max(total, earlier) end
+      if at == start and ends == start + window then
+        total = max(total, earlier)
+      end
     elseif entryName == NO_NAME or ends > now then
       kept = kept .. sub(ledger.entries, position, position + ENTRY_SIZE - 1)
     end
@@ -21,17 +23,25 @@ end
 
 local function recordAtLimit(state, i, cost)
   local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
-  if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
+  if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then
+    return true
+  end
   local held = 0
   heldOf(state, function(instant, units)
-    if not kind.period or instant >= s[at] then held = held + units end
+    if not kind.period or instant >= s[at] then
+      held = held + units
+    end
   end)
   if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then
     return addToTally(state, 'held' .. (i - 1), HELD_RETRY_US, 0, 1) > limit.capacity
   end
-  if limit.kind ~= 'sw' then return true end
+  if limit.kind ~= 'sw' then
+    return true
+  end
   local spent = max(s[at + 1] - held, 0)
-  if spent + cost > limit.capacity then return true end
+  if spent + cost > limit.capacity then
+    return true
+  end
   return addToTally(state, 'sent' .. (i - 1), limit.window, spent, cost) > limit.capacity
 end
 
@@ -39,7 +49,9 @@ end
 local function recordDenial(state, cost, waits)
   local isCertain = false
   for i, limit in ipairs(state.limits) do
-    if waits[i] and not limit.soft and recordAtLimit(state, i, cost) then isCertain = true end
+    if waits[i] and not limit.soft and recordAtLimit(state, i, cost) then
+      isCertain = true
+    end
   end
   return isCertain
 end

@@ -8,6 +8,7 @@
 --   count.id       the id with the rule, as stored. A limit has it as `countId`
 --   limit.entries  the Redis key of its log or permits. In a peek, `skip` is set, and that key must not change
 
+-- stylua: ignore
 local ceil, max, min, call, LARGEST, NEVER, now, kindOf, drop, SKIP_ALL, nameLimits, readCounts, loadInactive, levelOf,
   setLevel, newestWindow, fillWindow, entriesOf, fillLog = ...
 
@@ -27,7 +28,9 @@ local function usedOf(count)
     local units, newestAt = unpack(s)
     return now - newestAt < limit.window and units or 0
   end
-  if limit.kind == 'cc' or not limit.kind then return 0 end
+  if limit.kind == 'cc' or not limit.kind then
+    return 0
+  end
   if limit.kind == 'cw' then
     local _, units, ends, _, earlier, earlierEnds = unpack(s)
     return (now < ends and units - earlier or 0) + (now < earlierEnds and earlier or 0)
@@ -38,32 +41,54 @@ end
 
 local function mergedUnits(merged)
   local units, from, ends = unpack(merged)
-  if now >= ends then return 0 end
+  if now >= ends then
+    return 0
+  end
   return now <= from and units or ceil(units * ((ends - now) / (ends - from)))
 end
 
 -- Limits of one family differ only in their numbers, so they can share a count.
 local function familyOf(limit)
-  if limit.kind == 'tb' then return 'bucket' end
-  if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
+  if limit.kind == 'tb' then
+    return 'bucket'
+  end
+  if limit.kind == 'sw' or limit.kind == 'sl' then
+    return limit.window
+  end
   return limit.kind == 'cw' and kindOf('cw').impliedId(limit.rule) or limit.rule
 end
 
 -- Whether units return under both limits in the same time. Only buckets have a period and units.
-local function hasSamePace(a, b) return familyOf(a) == familyOf(b) and a.period == b.period and a.units == b.units end
+local function hasSamePace(a, b)
+  return familyOf(a) == familyOf(b) and a.period == b.period and a.units == b.units
+end
 
 -- The limits of a state all have one unit, so only permits differ.
-local function unitOf(limit) return limit.kind == 'cc' and 'permits' or '' end
+local function unitOf(limit)
+  return limit.kind == 'cc' and 'permits' or ''
+end
 
-local function hasName(limit) return not string.find(limit.id, '/', 1, true) end
+local function hasName(limit)
+  return not string.find(limit.id, '/', 1, true)
+end
 
 -- Twin of algorithms/same-limit.ts. `uses` counts how often each id and each unit is in the old and the new list.
 local function isSameLimit(old, limit, uses)
-  if old.id == limit.id then return true end
-  if uses.ids[old.id] > 1 or uses.ids[limit.id] > 1 then return false end
-  if unitOf(old) ~= unitOf(limit) or old.isOwnRule or limit.isOwnRule then return false end
-  if hasName(old) and hasName(limit) then return false end
-  if (hasName(old) or hasName(limit)) and hasSamePace(old, limit) then return true end
+  if old.id == limit.id then
+    return true
+  end
+  if uses.ids[old.id] > 1 or uses.ids[limit.id] > 1 then
+    return false
+  end
+  if unitOf(old) ~= unitOf(limit) or old.isOwnRule or limit.isOwnRule then
+    return false
+  end
+  if hasName(old) and hasName(limit) then
+    return false
+  end
+  if (hasName(old) or hasName(limit)) and hasSamePace(old, limit) then
+    return true
+  end
   return uses.units[unitOf(limit)] == 2
 end
 
@@ -74,12 +99,18 @@ local function keptCounts(active, limits)
     uses.ids[limit.id] = (uses.ids[limit.id] or 0) + 1
     uses.units[unitOf(limit)] = (uses.units[unitOf(limit)] or 0) + 1
   end
-  for _, count in ipairs(active) do addUse(count.limit) end
-  for _, limit in ipairs(limits) do addUse(limit) end
+  for _, count in ipairs(active) do
+    addUse(count.limit)
+  end
+  for _, limit in ipairs(limits) do
+    addUse(limit)
+  end
   for i, limit in ipairs(limits) do
     for _, count in ipairs(active) do
       if isSameLimit(count.limit, limit, uses) then
-        if familyOf(count.limit) == familyOf(limit) then kept[i] = count end
+        if familyOf(count.limit) == familyOf(limit) then
+          kept[i] = count
+        end
         break
       end
     end
@@ -90,19 +121,26 @@ end
 -- Gives a limit a copy of the log or the permits in the Redis key `from`, or else none: its own Redis key may still
 -- hold those of a count that was reset or merged.
 local function copyEntries(limit, from)
-  if from == limit.entries then return end
+  if from == limit.entries then
+    return
+  end
   if limit.skip then
     limit.entries, limit.skip = from or limit.entries, from and 0 or SKIP_ALL
     return
   end
-  local list = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1)
+  local list = not from and {}
+    or limit.kind == 'sl' and call('LRANGE', from, 0, -1)
     or call('ZRANGE', from, 0, -1, 'WITHSCORES')
   drop(limit.entries)
   limit.renewed = true
   if limit.kind == 'sl' then
-    for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, min(n + 999, #list))) end
+    for n = 1, #list, 1000 do
+      call('RPUSH', limit.entries, unpack(list, n, min(n + 999, #list)))
+    end
   else
-    for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
+    for n = 1, #list, 2 do
+      call('ZADD', limit.entries, list[n + 1], list[n])
+    end
   end
 end
 
@@ -110,12 +148,19 @@ end
 local function continueCount(count, limit, s, at)
   local old = count.limit
   if old.rule == limit.rule or limit.kind == 'cw' then
-    for n = 1, #count.s do s[at + n - 1] = count.s[n] end
+    for n = 1, #count.s do
+      s[at + n - 1] = count.s[n]
+    end
   end
-  if old.rule == limit.rule then return end
-  if limit.kind == 'tb' then setLevel(limit, s, at, levelOf(old, count.s))
-  elseif limit.kind == 'sw' then fillWindow(limit, s, at, entriesOf(old, count.s))
-  elseif limit.kind == 'sl' then fillLog(limit, s, at, newestWindow(count.s))
+  if old.rule == limit.rule then
+    return
+  end
+  if limit.kind == 'tb' then
+    setLevel(limit, s, at, levelOf(old, count.s))
+  elseif limit.kind == 'sw' then
+    fillWindow(limit, s, at, entriesOf(old, count.s))
+  elseif limit.kind == 'sl' then
+    fillLog(limit, s, at, newestWindow(count.s))
   elseif limit.kind == 'cw' then
     kindOf('cw').advance(limit, s, at)
     kindOf('cw').move(limit, s, at)
@@ -139,7 +184,9 @@ local function chooseCount(counts, previous, limit)
     local isOwn = count == previous or count.limit.id == limit.id and familyOf(count.limit) == familyOf(limit)
     if isOwn and endOf(count) > now then
       candidates[#candidates + 1] = count
-      if not fullest or usedOf(count) > usedOf(fullest) then fullest = count end
+      if not fullest or usedOf(count) > usedOf(fullest) then
+        fullest = count
+      end
     end
   end
   for _, count in ipairs(candidates) do
@@ -150,33 +197,47 @@ end
 
 -- Sets the inactive counts. Of too many, it merges those that expire first, and permits last.
 local function setInactive(metadata, inactive, merged)
-  local function rankOf(count) return count.limit.kind == 'cc' and LARGEST or endOf(count) end
+  local function rankOf(count)
+    return count.limit.kind == 'cc' and LARGEST or endOf(count)
+  end
   while #inactive > MAX_INACTIVE do
     local first = 1
     for i = 2, #inactive do
-      if rankOf(inactive[i]) < rankOf(inactive[first]) then first = i end
+      if rankOf(inactive[i]) < rankOf(inactive[first]) then
+        first = i
+      end
     end
     local count = table.remove(inactive, first)
     local from = count.limit.kind == 'tb' and now or endOf(count)
     merged = { max(mergedUnits(merged), usedOf(count)), max(merged[2], from), max(merged[3], endOf(count)) }
   end
   metadata.inactive, metadata.merged, metadata.inactiveUntil = inactive, merged, merged[3]
-  for _, count in ipairs(inactive) do metadata.inactiveUntil = max(metadata.inactiveUntil, endOf(count)) end
+  for _, count in ipairs(inactive) do
+    metadata.inactiveUntil = max(metadata.inactiveUntil, endOf(count))
+  end
 end
 
 -- Converts the value of a state, whose rules begin at `position`, and returns its numbers and the position after them;
 -- nil if the value is malformed.
 local function carryOver(state, position)
   local counts, after = readCounts(state.value, position, state.key)
-  if not counts or #counts == 0 then return nil end
+  if not counts or #counts == 0 then
+    return nil
+  end
   nameLimits(state.policy)
   local s, kept = {}, keptCounts(counts, state.limits)
   local inactive, merged = loadInactive(state)
-  for _, count in ipairs(inactive) do counts[#counts + 1] = count end
+  for _, count in ipairs(inactive) do
+    counts[#counts + 1] = count
+  end
   for i, limit in ipairs(state.limits) do
     local kind, at, count = state.policy.kinds[i], #s + 1, chooseCount(counts, kept[i], limit)
-    for n = 1, kind.width do s[at + n - 1] = 0 end
-    if limit.entries then copyEntries(limit, count and count.limit.entries) end
+    for n = 1, kind.width do
+      s[at + n - 1] = 0
+    end
+    if limit.entries then
+      copyEntries(limit, count and count.limit.entries)
+    end
     if count then
       continueCount(count, limit, s, at)
     elseif mergedUnits(merged) > 0 and limit.kind ~= 'cc' then
@@ -186,7 +247,9 @@ local function carryOver(state, position)
   end
   inactive = {}
   for _, count in ipairs(counts) do
-    if not count.isReplaced and endOf(count) > now then inactive[#inactive + 1] = count end
+    if not count.isReplaced and endOf(count) > now then
+      inactive[#inactive + 1] = count
+    end
   end
   setInactive(state.metadata, inactive, merged)
   return s, after
@@ -207,7 +270,9 @@ end
 
 -- A mark tells a refund when its units were taken. It is void at another pace, and negated if a calendar has moved.
 local function carryMark(old, mark, limit)
-  if not hasSamePace(old, limit) then return NEVER end
+  if not hasSamePace(old, limit) then
+    return NEVER
+  end
   return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
 end
 

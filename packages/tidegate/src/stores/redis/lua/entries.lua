@@ -7,7 +7,9 @@ local call = ...
 -- Deletes a key if it exists. DEL counts as a write even if the key is missing, and a full Redis accepts more writes
 -- from a script that has already written. New keys would then fill it further.
 local function drop(key)
-  if call('EXISTS', key) == 1 then call('DEL', key) end
+  if call('EXISTS', key) == 1 then
+    call('DEL', key)
+  end
 end
 
 -- Entries read at a time.

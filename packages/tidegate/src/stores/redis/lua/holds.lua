@@ -10,12 +10,20 @@ local HELD_RETRY_US = 1000000
 -- Returns the end and the last reset of the ledger at `offset` of a value, and the first and last position of its
 -- entries; nil if it has refunds or is malformed. See ledger.lua.
 local function locateEntries(value, offset)
-  if not value or #value < offset then return 0, 0, 1, 0 end
-  if #value < offset + 23 then return nil end
+  if not value or #value < offset then
+    return 0, 0, 1, 0
+  end
+  if #value < offset + 23 then
+    return nil
+  end
   local ends, resetAt, count = unpackNumbers('<ddd', value, offset)
   local isRead = count >= 0 and count % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
-  if not (isRead and offset + 23 + ENTRY_SIZE * count == #value) then return nil end
-  if ends <= now then return ends, 0, 1, 0 end
+  if not (isRead and offset + 23 + ENTRY_SIZE * count == #value) then
+    return nil
+  end
+  if ends <= now then
+    return ends, 0, 1, 0
+  end
   return ends, resetAt, offset + 24, #value
 end
 
@@ -30,10 +38,14 @@ local function withHold(value, first, last, since, ends, ttlUs, units)
       total = total + held
     elseif not isHold or entryEnd > now then
       kept = kept .. sub(value, position, position + ENTRY_SIZE - 1)
-      if isHold then others = others + 1 end
+      if isHold then
+        others = others + 1
+      end
     end
   end
-  if total <= 0 or others >= MAX_HOLDS then return kept, false end
+  if total <= 0 or others >= MAX_HOLDS then
+    return kept, false
+  end
   return kept .. pack(ENTRY, since, 0, total, holdEnd, NO_NAME), true
 end
 
@@ -44,7 +56,9 @@ local function heldOf(state, each)
     local at, _, held, ends, name = unpackNumbers(ENTRY, entries, position)
     if name == NO_NAME and ends > now and held > 0 and held < LARGEST then
       total = total + held
-      if each then each(at, held) end
+      if each then
+        each(at, held)
+      end
     end
   end
   return total
@@ -55,7 +69,9 @@ local function latestStart(state)
   local latest, kinds = 0, state.policy.kinds
   for i = 1, #kinds do
     local start = state.s[state.policy.ats[i]]
-    if kinds[i].period and start > latest then latest = start end
+    if kinds[i].period and start > latest then
+      latest = start
+    end
   end
   return latest
 end

@@ -18,11 +18,17 @@ local NO_NAME = '        '
 -- malformed.
 local function loadLedger(state, position)
   local value, from = state.value, position + 24
-  if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
+  if from > #value + 1 or (#value - position) % 8 ~= 7 then
+    return 0
+  end
   local ends, resetAt, count = unpackNumbers('<ddd', value, position)
   local to = from + ENTRY_SIZE * count
-  if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then return 0 end
-  if not (count >= 0 and count % 1 == 0 and to <= #value + 1) then return 0 end
+  if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then
+    return 0
+  end
+  if not (count >= 0 and count % 1 == 0 and to <= #value + 1) then
+    return 0
+  end
   if ends <= now then
     -- It stays as it is, as in plain-checks.lua: the clock may step back.
     state.ended = sub(value, position)
@@ -49,7 +55,9 @@ local function changeHold(state, since, ends, ttlUs, units)
   local ledger = state.ledger or openLedger(state)
   local entries, isAdded = withHold(ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units)
   ledger.entries = entries
-  if isAdded and ends > ledger.ends then ledger.ends = ends end
+  if isAdded and ends > ledger.ends then
+    ledger.ends = ends
+  end
 end
 
 return ENTRY, ENTRY_SIZE, NO_NAME, loadLedger, openLedger, changeHold

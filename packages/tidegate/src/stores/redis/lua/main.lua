@@ -62,7 +62,9 @@
 local now, reply, list, given, pack, filled, MAX_NUMBERS = link('prelude')
 local mayPack, endHour = given[1], given[2]
 local leftUs = endHour and endHour * 3600e6 - now
-if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then return { now } end
+if leftUs and (leftUs <= 0 or leftUs > 3 * 3600e6) then
+  return { now }
+end
 link('holds')
 link('records')
 local nextKey, nextCommand = link('plain-checks')

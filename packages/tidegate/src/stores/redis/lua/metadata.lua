@@ -27,16 +27,22 @@ local function readMetadata(state)
   local value, position = state.value, 1
   if sub(value, 1, 1) == '!' then
     local head = #value > METADATA_SIZE and readNumbers(4, value, 2)
-    if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+    if not head or head[4] % 1 ~= 0 or head[4] > #value then
+      return nil
+    end
     local metadata = ownMetadata(state)
     position = METADATA_SIZE + 1 + head[4]
-    if head[1] > now then metadata.blockedUntil, metadata.blockUs = min(head[1], now + head[2]), head[2] end
+    if head[1] > now then
+      metadata.blockedUntil, metadata.blockUs = min(head[1], now + head[2]), head[2]
+    end
     if head[3] > now then
       metadata.inactiveUntil, metadata.text = head[3], sub(value, METADATA_SIZE + 1, position - 1)
     end
   end
   local choice, after = match(value, '^([^@|]+)@()', position)
-  if choice then ownMetadata(state).choice = choice end
+  if choice then
+    ownMetadata(state).choice = choice
+  end
   return after or position
 end
 
@@ -44,15 +50,21 @@ end
 -- text is malformed.
 local function readCounts(text, position, key)
   local ids, at = match(text, '^([%w,;/_+.=~-]*)|()', position)
-  if not ids then return nil end
+  if not ids then
+    return nil
+  end
   local counts = {}
   for id in string.gmatch(ids, '[^;]+') do
     local limit, i = parseLimit(id), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
-    if not s then return nil end
+    if not s then
+      return nil
+    end
     at = at + 8 * limit.width
     counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-    if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+    if limit.kind == 'sl' or limit.kind == 'cc' then
+      limit.entries = key .. ':' .. counts[i].id
+    end
   end
   return counts, at
 end
@@ -71,7 +83,9 @@ end
 local function buildHead(state)
   local metadata, policy = state.metadata, state.policy
   local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
-  if ends == 0 and metadata.choice == policy.choice then return policy.header, 0 end
+  if ends == 0 and metadata.choice == policy.choice then
+    return policy.header, 0
+  end
   local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
   if metadata.inactive and metadata.inactiveUntil > 0 then
     local ids, numbers = {}, ''
@@ -95,14 +109,20 @@ end
 -- Blocks a key, unless its block lasts longer. Without `us`, ends its block.
 local function block(state, us)
   local metadata = ownMetadata(state)
-  if not us then metadata.blockedUntil, metadata.blockUs = 0, 0
-  elseif now + us > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + us, us end
+  if not us then
+    metadata.blockedUntil, metadata.blockUs = 0, 0
+  elseif now + us > metadata.blockedUntil then
+    metadata.blockedUntil, metadata.blockUs = now + us, us
+  end
 end
 
 -- Stores the choice of a charge.
 local function choose(state)
-  if state.metadata.isShared then state.metadata = state.policy.metadata
-  else state.metadata.choice = state.policy.choice end
+  if state.metadata.isShared then
+    state.metadata = state.policy.metadata
+  else
+    state.metadata.choice = state.policy.choice
+  end
 end
 
 return NO_METADATA, readMetadata, readCounts, loadInactive, buildHead, blockedFor, block, choose

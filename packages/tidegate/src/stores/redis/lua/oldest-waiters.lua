@@ -13,15 +13,21 @@ local MAX_KEEP_US = 10000000
 -- Returns the id and the three numbers of an entry; nil if there is none.
 local function readOldest(number)
   local value = number and values[number]
-  if not value or #value < 24 then return nil end
+  if not value or #value < 24 then
+    return nil
+  end
   local since, headStart, ends = unpackNumbers('<ddd', value)
-  if ends > now and ends <= now + MAX_KEEP_US + LATE_US then return sub(value, 25), since, headStart, ends end
+  if ends > now and ends <= now + MAX_KEEP_US + LATE_US then
+    return sub(value, 25), since, headStart, ends
+  end
 end
 
 -- Returns the us for which a part yields to an older waiter of another limiter; 0 if there is none. Parts count from 1.
 local function yieldFor(waiter, part)
   local id, since, headStart, ends = readOldest(waiter[2 * part + 2])
-  if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
+  if not id or id == waiter[1] or since + headStart >= now - waiter[2] then
+    return 0
+  end
   return min(max(ends - LATE_US - now, 5000), 100000)
 end
 

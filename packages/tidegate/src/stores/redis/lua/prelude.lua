@@ -16,7 +16,9 @@ local MAX_NUMBERS = 7000
 local FIRST_POLICY = 3
 
 local time = redis.pcall('TIME')
-if time.err then error('TIME failed: ' .. time.err) end
+if time.err then
+  error('TIME failed: ' .. time.err)
+end
 local now = time[1] * 1000000 + time[2]
 
 local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
@@ -34,11 +36,16 @@ local lastExpiry, lastExpiryText
 -- expiry to an absolute one for replicas, even without any. Together that takes longer than the rest of the call.
 -- `stored` is the key's value, if it is known. To overwrite it in place saves 1,500 instructions.
 local function write(key, written, unused, before, stored)
-  if stored and #stored == #written then call('SETRANGE', key, '0', written)
-  elseif written then call('SET', key, written, 'KEEPTTL') end
+  if stored and #stored == #written then
+    call('SETRANGE', key, '0', written)
+  elseif written then
+    call('SET', key, written, 'KEEPTTL')
+  end
   -- Operators are faster than calls of ceil.
   local expiry = unused + -unused % 1000000
-  if before <= expiry and before > expiry - 1000000 then return end
+  if before <= expiry and before > expiry - 1000000 then
+    return
+  end
   if expiry ~= lastExpiry then
     -- %d is faster than %f, but may have only 32 bits.
     local seconds = expiry / 1e6 + EXPIRY_SLACK_MS / 1000
@@ -47,5 +54,19 @@ local function write(key, written, unused, before, stored)
   call('PEXPIREAT', key, lastExpiryText)
 end
 
-return now, reply, list, given, pack, filled, MAX_NUMBERS, unpackNumbers, find, call, EXPIRY_SLACK_MS, LARGEST, NEVER,
-  values, write, FIRST_POLICY
+return now,
+  reply,
+  list,
+  given,
+  pack,
+  filled,
+  MAX_NUMBERS,
+  unpackNumbers,
+  find,
+  call,
+  EXPIRY_SLACK_MS,
+  LARGEST,
+  NEVER,
+  values,
+  write,
+  FIRST_POLICY

@@ -12,13 +12,21 @@ local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
 -- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.
 local function readRecord(number)
   local value = values[number]
-  if not value then return nil end
+  if not value then
+    return nil
+  end
   local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, HEAD, value)
-  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-  if not (ends > now and ends < LARGEST and ttlUs > 0 and at >= 0 and at < LARGEST) then return nil end
+  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+    return nil
+  end
+  if not (ends > now and ends < LARGEST and ttlUs > 0 and at >= 0 and at < LARGEST) then
+    return nil
+  end
   if from + length ~= #value + 1 then
     -- A later version may have other numbers. Its decision holds, and its parts are ignored.
-    if (from + length - #value - 1) % 8 ~= 0 then return nil end
+    if (from + length - #value - 1) % 8 ~= 0 then
+      return nil
+    end
     length, hash = 0, ''
   end
   return status, ends, ttlUs, at, from, from + length, asked, hash
@@ -40,7 +48,9 @@ end
 local function changeRecord(number, status, ends)
   local key = KEYS[number]
   values[number] = status .. (ends and pack('<d', ends) .. sub(values[number], 10) or sub(values[number], 2))
-  if not ends then return call('SETRANGE', key, '0', status) end
+  if not ends then
+    return call('SETRANGE', key, '0', status)
+  end
   call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + EXPIRY_SLACK_MS))
 end
 

@@ -11,21 +11,27 @@ local MAX_REFUNDS = 64
 
 local function positionOf(refunds, instant)
   local total = refunds.passed
-  for i = 2, #refunds.list, 2 do total = total + refunds.list[i] end
+  for i = 2, #refunds.list, 2 do
+    total = total + refunds.list[i]
+  end
   return instant + total
 end
 
 local function positionTaken(refunds, instant)
   local position, last = positionOf(refunds, instant), refunds.list[#refunds.list - 1]
   -- Keeps only the sum.
-  if last and last > position then refunds.passed, refunds.list = positionOf(refunds, 0), {} end
+  if last and last > position then
+    refunds.passed, refunds.list = positionOf(refunds, 0), {}
+  end
   return position
 end
 
 local function instantOf(refunds, position)
   local instant, list = position - refunds.passed, refunds.list
   for i = 1, #list, 2 do
-    if list[i] > position then break end
+    if list[i] > position then
+      break
+    end
     instant = instant - list[i + 1]
   end
   return instant
@@ -39,16 +45,22 @@ end
 
 local function addRefund(refunds, position, size)
   local list, index = refunds.list, 1
-  while list[index] and list[index] <= position do index = index + 2 end
+  while list[index] and list[index] <= position do
+    index = index + 2
+  end
   table.insert(list, index, position)
   table.insert(list, index + 1, size)
   while list[1] and list[1] - refunds.passed - list[2] <= now do
     refunds.passed = refunds.passed + removeRefund(list, 1)
   end
-  if #list <= 2 * MAX_REFUNDS then return end
+  if #list <= 2 * MAX_REFUNDS then
+    return
+  end
   local nearest = 3
   for i = 5, #list, 2 do
-    if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then nearest = i end
+    if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then
+      nearest = i
+    end
   end
   list[nearest - 1] = list[nearest - 1] + removeRefund(list, nearest)
 end
@@ -70,9 +82,13 @@ local function readRefunds(state, value)
     local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
     all[#all + 1], n, maxPassed = refunds, last + 1, max(maxPassed, positionOf(refunds, 0))
   end
-  if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then return all end
+  if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then
+    return all
+  end
   all = {}
-  for i = 1, #state.limits do all[i] = { passed = maxPassed, list = {} } end
+  for i = 1, #state.limits do
+    all[i] = { passed = maxPassed, list = {} }
+  end
   return all
 end
 

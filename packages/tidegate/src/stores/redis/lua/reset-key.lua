@@ -11,9 +11,13 @@ local function clearLimit(limit, s, at, previous)
   if limit.keepsPrevious and not previous then
     kind.clear(s, at)
     local ends = kind.unusedFrom(limit, s, at)
-    if ends > now then return ends end
+    if ends > now then
+      return ends
+    end
   end
-  for n = at, at + kind.width - 1 do s[n] = 0 end
+  for n = at, at + kind.width - 1 do
+    s[n] = 0
+  end
   return nil
 end
 
@@ -28,16 +32,22 @@ local function keepPrevious(old, state)
     end
   end
   for n, limit in ipairs(old.limits) do
-    if clearLimit(limit, old.s, old.policy.ats[n]) then hasTotal = true end
+    if clearLimit(limit, old.s, old.policy.ats[n]) then
+      hasTotal = true
+    end
   end
-  if hasTotal or inactive[1] then state.s, state.metadata.choice = old.s, old.metadata.choice end
+  if hasTotal or inactive[1] then
+    state.s, state.metadata.choice = old.s, old.metadata.choice
+  end
 end
 
 local function reset(i, _, only, previous)
   local old = stateOf(list[i])
   if only then
     clearLimit(old.limits[only], old.s, old.policy.ats[only], previous)
-    if old.limits[only].entries then drop(old.limits[only].entries) end
+    if old.limits[only].entries then
+      drop(old.limits[only].entries)
+    end
     return answerStanding(1, i, i)
   end
   -- The ledger stays, so that units taken before cannot be given back.
@@ -46,7 +56,9 @@ local function reset(i, _, only, previous)
   -- Reading the key as missing also deletes its logs and permits.
   values[list[i]], states[list[i]] = false, nil
   stateOf(list[i]).ledger = ledger
-  if not previous then keepPrevious(old, stateOf(list[i])) end
+  if not previous then
+    keepPrevious(old, stateOf(list[i]))
+  end
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', KEYS[list[i]])
   answerStanding(1, i, i)

@@ -1,5 +1,6 @@
 -- Takes or denies one part of a take, and appends its answer to the reply. `delay` is its entry in peekAll()'s result.
 
+-- stylua: ignore
 local now, reply, filled, push, append, TAKEN, HAS_PERMIT, HAS_HOLD, BEHIND, takeFrom, keepRefunds, changeHold,
   latestStart = ...
 
@@ -22,7 +23,9 @@ end
 
 -- Returns whether the key has held units. A part without a delay is denied because of another one.
 local function denyPart(state, delay, isBehindWaiter)
-  if not delay then return append(state, 0, 0) end
+  if not delay then
+    return append(state, 0, 0)
+  end
   local flags = isBehindWaiter and delay.wait > 0 and BEHIND or 0
   return append(state, flags, delay.wait, delay.waits, nil, nil, delay.blockedUs)
 end

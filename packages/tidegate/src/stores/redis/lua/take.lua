@@ -3,6 +3,7 @@
 -- A part has three slots in the list, from `i` on: the position of its key in KEYS, its cost, and whether it is in
 -- shadow mode. `first` and `last` are the `i` of the first and the last part.
 
+-- stylua: ignore
 local list, values, states, filled, push, peekAll, takePart, denyPart, repeatAnswer, answerHeld, isBehind,
   recordWaiter, partText, writeRecord, HELD_RETRY_US = ...
 
@@ -11,7 +12,9 @@ local DENIAL_US = 10000000
 
 -- Names the arguments of the command "t" in main.lua. Each may be missing.
 local function readTakeOptions(args)
-  if not args[1] then return args end
+  if not args[1] then
+    return args
+  end
   return {
     permit = args[1] ~= '' and args[1],
     isNewPermit = args[2],
@@ -35,11 +38,15 @@ end
 -- Returns the results of peekAll(), unless the take is a retry.
 local function take(first, last, ...)
   local options = readTakeOptions({ ... })
-  if answerRetry(first, last, options) then return end
+  if answerRetry(first, last, options) then
+    return
+  end
   local record, waiter = options.record, options.waiter
   local longest, delays = peekAll(first, last, waiter)
   local isAllowed = longest == 0
-  if waiter then recordWaiter(waiter, isAllowed) end
+  if waiter then
+    recordWaiter(waiter, isAllowed)
+  end
 
   push(isAllowed and 1 or 0)
   local recorded, denialUs = record and {}, DENIAL_US
@@ -50,9 +57,13 @@ local function take(first, last, ...)
       takePart(state, cost, delay, options)
     else
       local hasHeldUnits = denyPart(state, delay, waiter and isBehind(waiter, (i - first) / 3 + 1))
-      if hasHeldUnits then denialUs = HELD_RETRY_US end
+      if hasHeldUnits then
+        denialUs = HELD_RETRY_US
+      end
     end
-    if record then recorded[#recorded + 1] = partText(state.key, state.policy.rules, cost, answerAt) end
+    if record then
+      recorded[#recorded + 1] = partText(state.key, state.policy.rules, cost, answerAt)
+    end
   end
 
   if record then

@@ -6,7 +6,9 @@ local max, list, NEVER, blockedFor, block, stateOf, peek, yieldFor, recordDenial
 local function joinUnits(first, last, delays)
   local waits, blocks, isCertain = {}, {}, {}
   -- The last braces have the policy and the key. A hash tag may come before them, and the unit after them.
-  local function nameAt(i) return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$') end
+  local function nameAt(i)
+    return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$')
+  end
   for i = first, last, 3 do
     local name = nameAt(i)
     delays[i] = delays[i] or { wait = 0 }
@@ -16,7 +18,9 @@ local function joinUnits(first, last, delays)
   for i = first, last, 3 do
     local state, name = stateOf(list[i]), nameAt(i)
     local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < NEVER and delays[i].waits
-    if mayBlock and recordDenial(state, list[i + 1], delays[i].waits) then isCertain[name] = true end
+    if mayBlock and recordDenial(state, list[i + 1], delays[i].waits) then
+      isCertain[name] = true
+    end
   end
   for i = first, last, 3 do
     local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2]
@@ -38,17 +42,25 @@ local function peekAll(first, last, waiter)
   for i = first, last, 3 do
     local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1], waiter and not list[i + 2])
-    if waiter and wait == 0 then wait = yieldFor(waiter, (i - first) / 3 + 1) end
+    if waiter and wait == 0 then
+      wait = yieldFor(waiter, (i - first) / 3 + 1)
+    end
     if wait > 0 or waits then
       delays = delays or {}
       delays[i] = { wait = wait, waits = waits }
       isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
     end
   end
-  if not delays then return 0 end
-  if isJoined then joinUnits(first, last, delays) end
+  if not delays then
+    return 0
+  end
+  if isJoined then
+    joinUnits(first, last, delays)
+  end
   for i = first, last, 3 do
-    if delays[i] and not list[i + 2] then longest = max(longest, delays[i].wait) end
+    if delays[i] and not list[i + 2] then
+      longest = max(longest, delays[i].wait)
+    end
   end
   return longest, delays
 end
