@@ -8,7 +8,7 @@ import { cacheDirectory, installOnce } from "./install-once.mjs";
 
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
-const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0";
+const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.0";
 const BOTTLENECK = "bottleneck@2.19.5";
 const ESBUILD = "esbuild@0.28.2";
 

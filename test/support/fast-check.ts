@@ -1,6 +1,7 @@
 // fast-check with our seed. By itself, it draws a new seed for each property.
+// Always await `fc.assert`, also for a synchronous property. Otherwise the test ends before the property has run.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SEED } from "./seed.ts";
 
 fc.configureGlobal({ seed: SEED });

@@ -38,7 +38,7 @@ export async function holdEqual(
   const clock = createServerClock();
   let answers = 0;
   const store = typeof other === "function" ? other(clock) : await onRedis(other, clock);
-  const property = fc.asyncProperty(histories, async (history) => {
+  const property = fc.property(histories, async (history) => {
     answers += await compareHistory(store, history, clock);
   });
   await fc.assert(property, parameters);

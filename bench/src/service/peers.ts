@@ -17,13 +17,7 @@ export interface Peer {
 }
 
 type ProgramName =
-  | "h2load"
-  | "redis-benchmark"
-  | "ghz"
-  | "esbuild"
-  | "bottleneck"
-  | "throttlecrab"
-  | "gubernator";
+  "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "bottleneck" | "throttlecrab" | "gubernator";
 
 /** The programs of scripts/programs/peers.mjs: each has a path, or the reason why it is missing. */
 const PROGRAMS: Partial<

@@ -143,7 +143,7 @@ const plain = (policiesMade: object): unknown => JSON.parse(JSON.stringify(polic
 
 test("valid files are read as written", async () => {
   await fc.assert(
-    fc.asyncProperty(policies, fc.boolean(), async (written, flow) => {
+    fc.property(policies, fc.boolean(), async (written, flow) => {
       const text = stringify({ policies: written }, { collectionStyle: flow ? "flow" : "block" });
       const { policies: read } = accepted(await load(text));
       const expected = Object.fromEntries(
@@ -218,7 +218,7 @@ test("accepted policies create a limiter; rejected ones have a reason", {
 }, async () => {
   let acceptances = 0;
   await fc.assert(
-    fc.asyncProperty(document, async (written) => {
+    fc.property(document, async (written) => {
       const text = stringify(written, { aliasDuplicateObjects: false });
       const loaded = await load(text);
       if ("problems" in loaded) {
@@ -262,7 +262,7 @@ test("reading never throws, whatever the bytes", async () => {
     .array(characters, { maxLength: 40 })
     .map((parts) => encoder.encode(parts.join("")));
   await fc.assert(
-    fc.asyncProperty(fc.oneof(texts, fc.uint8Array({ maxLength: 60 })), async (bytes) => {
+    fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 60 })), async (bytes) => {
       assert.ok((await problemsOf(bytes)).length > 0);
     }),
     { numRuns: sized(2_000) },

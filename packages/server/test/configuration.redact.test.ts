@@ -26,7 +26,7 @@ test("the error about an address never contains its password", async () => {
   );
   const rest = fc.constantFrom("host:99999", "", "a b", "host/x/y", "host:1,host:2/1", "[::1");
   await fc.assert(
-    fc.asyncProperty(scheme, password, rest, async (name, secret, host) => {
+    fc.property(scheme, password, rest, async (name, secret, host) => {
       const store = JSON.stringify(`${name}://user:${secret}@${host}`);
       assert.doesNotMatch(rejected(await load(`${POLICIES}store: ${store}`)).join(), /S3CRET/);
     }),

@@ -9,11 +9,7 @@
  * - "LIMITER_CLOSED": the call came after `close()`, or was still waiting in `schedule()`.
  */
 export type ErrorCode =
-  | "INVALID_OPTION"
-  | "INVALID_REQUEST"
-  | "UNKNOWN_POLICY"
-  | "STORE_UNAVAILABLE"
-  | "LIMITER_CLOSED";
+  "INVALID_OPTION" | "INVALID_REQUEST" | "UNKNOWN_POLICY" | "STORE_UNAVAILABLE" | "LIMITER_CLOSED";
 
 /** Place of an option or of a request's field: `["policies", "api", "limits", 0]`. */
 export type FieldPath = readonly (string | number)[];

@@ -320,7 +320,7 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
     report: fc.constantFrom("whole", "input", "none"),
     ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
   });
-  const property = fc.asyncProperty(fc.array(one, { maxLength: 5 }), async (calls) => {
+  const property = fc.property(fc.array(one, { maxLength: 5 }), async (calls) => {
     const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
     const run = async ({ max, words, report, ending }: (typeof calls)[number]) => {
       const { answer, write, writer } = open();

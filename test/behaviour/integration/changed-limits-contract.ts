@@ -327,7 +327,7 @@ const steps = fc.array(
 
 function historiesContract(numRuns: number, openStore: OpenStore): void {
   test("a caller who keeps every limit that was ever in force is not denied", async () => {
-    const property = fc.asyncProperty(changes, steps, async ({ all, maxChanges }, history) => {
+    const property = fc.property(changes, steps, async ({ all, maxChanges }, history) => {
       // The level of a bucket with a long period can fill one with a short period.
       fc.pre(new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms)).size <= 1);
       const { check } = await openKey(openStore);
@@ -358,7 +358,7 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
   });
 
   test("numbers in turn allow no more than the largest", async () => {
-    const property = fc.asyncProperty(alternatives, fc.nat(999), async (all, from) => {
+    const property = fc.property(alternatives, fc.nat(999), async (all, from) => {
       const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));
       const { send } = await openKey(openStore);
       const larger = Math.max(...all.map(({ units }) => units));

@@ -227,7 +227,7 @@ function compareHits(
   t.mock.timers.enable({ apis: ["Date", "setInterval"], now: 1_234_567 });
   const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
   return fc.assert(
-    fc.asyncProperty(gaps, async (gapsMs) => {
+    fc.property(gaps, async (gapsMs) => {
       const hit = start({ store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }) });
       for (const gapMs of gapsMs) {
         t.mock.timers.setTime(Date.now() + gapMs);

@@ -181,7 +181,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       fc.nat(whole.length - 1).map((length) => whole.subarray(0, length)),
     );
     await fc.assert(
-      fc.asyncProperty(bytes, fc.constantFrom(...policies), async (value, policy) => {
+      fc.property(bytes, fc.constantFrom(...policies), async (value, policy) => {
         await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
           return server.client.set(name, value);
         });

@@ -79,7 +79,7 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   let keys = 0;
   const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
   const policies = limits.map((own) => createPolicy("api", { limits: own }));
-  const property = fc.asyncProperty(policies, steps, async (policy, history) => {
+  const property = fc.property(policies, steps, async (policy, history) => {
     const key = `k${keys++}`;
     for (const step of history) {
       nowUs += step.passUs;

@@ -69,7 +69,7 @@ async function startsOf(t: TestContext, jobs: number, workMs: number, create: ()
 test("the wrapper starts its jobs at the same times, under random options", async (t) => {
   const times = fc.constantFrom(0, 100, 300, 1_000);
   const drawn = fc.record({ minTime: times, maxConcurrent: fc.integer({ min: 1, max: 5 }) });
-  for (const [options, workMs] of fc.sample(fc.tuple(drawn, times), 10)) {
+  for (const [options, workMs] of await fc.sample(fc.tuple(drawn, times), { numRuns: 10 })) {
     const [old, own] = await startsOf(t, 8, workMs, () => [
       theirs(options),
       createBottleneck(options).schedule,

@@ -129,9 +129,9 @@ test("the wrapper allows as many calls as the original: even ones, and under two
 test("on random histories, the wrapper's fixed window is the same, and the others keep the rate", async (t) => {
   const pass = fakeDate(t);
   const pauses = fc.array(fc.nat(2_000), { minLength: 150, maxLength: 150 });
-  const cases = fc.sample(
+  const cases = await fc.sample(
     fc.tuple(fc.integer({ min: 4, max: 25 }), fc.constantFrom("30 s", "1m"), pauses),
-    9,
+    { numRuns: 9 },
   );
   for (const [index, [tokens, window, steps]] of cases.entries()) {
     const algorithm = ["fixedWindow", "slidingWindow", "tokenBucket"][index % 3]!;

@@ -48,7 +48,7 @@ async function answerOf(
 
 test("in memory, it answers as the original does", async (t) => {
   t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: START_MS });
-  const property = fc.asyncProperty(OPTIONS, STEPS, async (options, steps) => {
+  const property = fc.property(OPTIONS, STEPS, async (options, steps) => {
     const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
     for (const step of steps) {
       t.mock.timers.tick(step.pauseMs);
@@ -90,27 +90,29 @@ test("on Redis", { skip: withoutRedis }, async (t) => {
   });
 
   await t.test("it answers as the original does, before and during an outage", async () => {
-    const cases = fc.sample(fc.tuple(OPTIONS, STEPS), 18).map(([drawn, steps], index) => {
-      const options = { ...drawn, keyPrefix: `case-${index}` };
-      const insured = (points: number) => ({
-        ...options,
-        storeClient,
-        insuranceLimiter: new RateLimiterMemory({ duration: drawn.duration, points }),
-      });
-      const [theirs, ours] = [
-        [
-          { ...options, storeClient },
-          { ...options, storeClient },
-        ],
-        [insured(2), insured(2)],
-        [insured(drawn.points), { ...options, url: redis.url }],
-      ][index % 3]!;
-      return {
-        old: new RateLimiterRedis(theirs as never),
-        wrapper: createRateLimiter(ours),
-        steps,
-      };
-    });
+    const cases = (await fc.sample(fc.tuple(OPTIONS, STEPS), { numRuns: 18 })).map(
+      ([drawn, steps], index) => {
+        const options = { ...drawn, keyPrefix: `case-${index}` };
+        const insured = (points: number) => ({
+          ...options,
+          storeClient,
+          insuranceLimiter: new RateLimiterMemory({ duration: drawn.duration, points }),
+        });
+        const [theirs, ours] = [
+          [
+            { ...options, storeClient },
+            { ...options, storeClient },
+          ],
+          [insured(2), insured(2)],
+          [insured(drawn.points), { ...options, url: redis.url }],
+        ][index % 3]!;
+        return {
+          old: new RateLimiterRedis(theirs as never),
+          wrapper: createRateLimiter(ours),
+          steps,
+        };
+      },
+    );
     for (const isDown of [false, true]) {
       if (isDown) await redis.stop();
       for (const { old, wrapper, steps } of cases)

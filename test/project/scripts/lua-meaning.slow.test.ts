@@ -157,6 +157,6 @@ test("linking keeps the meaning", { skip: withoutRedis }, async (t) => {
     await t.test(name, () => inSecondStage(program));
   await t.test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, firstStage(KINDS)));
   await t.test("random programs", () =>
-    fc.assert(fc.asyncProperty(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }),
+    fc.assert(fc.property(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }),
   );
 });

@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Histogram, Registry } from "prom-client";
+import { Histogram, Registry } from "@prometheus-io/client";
 import { fc } from "tidegate-test-support/fast-check";
 import { PlainHistogram } from "../../src/base/plain-histogram.ts";
 
-test("buckets, sum and count equal those of prom-client", async () => {
+test("buckets, sum and count equal those of @prometheus-io/client", async () => {
   const bounds = [0, 1, 2.5, 10, 1_000];
   const value = fc.oneof(fc.constantFrom(...bounds), fc.nat({ max: 2_000 }));
   await fc.assert(
-    fc.asyncProperty(fc.array(value, { maxLength: 50 }), async (values) => {
+    fc.property(fc.array(value, { maxLength: 50 }), async (values) => {
       const plain = new PlainHistogram(bounds);
-      const oracle = new Histogram({
+      const oracle = new Histogram<string>({
         name: "oracle",
         help: "oracle",
         buckets: bounds,

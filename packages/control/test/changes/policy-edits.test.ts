@@ -32,14 +32,14 @@ for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENT
     });
   });
 
-test("the edits between two policies turn one into the other", () => {
+test("the edits between two policies turn one into the other", async () => {
   const all = [burst(1), burst(2), burst(3), burst(1, { name: "a" }), month(1), month(2)];
   const limits = fc.shuffledSubarray<Limit>(all, { minLength: 1 }).map(nameTwins);
   const policy = fc.record(
     { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
     { requiredKeys: ["limits"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(policy, policy, (before, definition) => {
       const applied = applyEdits(before, editsBetween(before, definition));
       assert.deepEqual(

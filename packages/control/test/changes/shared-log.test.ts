@@ -181,7 +181,7 @@ const steps: fc.Arbitrary<Steps> = fc.array(
 );
 
 test("after any partitions, peers have the same changes in force", async () => {
-  const converges = fc.asyncProperty(steps, async (all) => {
+  const converges = fc.property(steps, async (all) => {
     const { logs, network, exchange } = createPeers();
     for (const { kind, node, keys } of all) {
       if (kind === "fault") network.isCut = (a, b) => keys.length < 4 && (a === node || b === node);
@@ -227,7 +227,7 @@ async function createNodes(context: TestContext) {
 
 test("nodes lose no change if Redis loses its head, its changes or both", async (context) => {
   const { send, open } = await createNodes(context);
-  const keeps = fc.asyncProperty(steps, async (all) => {
+  const keeps = fc.property(steps, async (all) => {
     await send("FLUSHALL");
     const logs = [open(), open(), open()];
     const expected = new Set<string>();

@@ -19,7 +19,7 @@ export interface Metric {
   readonly name: string;
   readonly help: string;
   /** Default: a counter if the name ends in "_total", and else a gauge. */
-  readonly type?: "counter" | "gauge" | "histogram";
+  readonly type?: "counter" | "gauge" | "histogram" | "summary";
   /** A number stands for a single series without labels. */
   readonly samples: Iterable<Sample> | number;
 }

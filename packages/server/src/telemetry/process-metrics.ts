@@ -1,15 +1,15 @@
-// Metrics of the process: the default metrics of prom-client for Node, the version, and the share of memory in use.
+// Metrics of the process: the default metrics of Prometheus' client for Node, the version, and the share of memory.
 
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { type Counter, collectDefaultMetrics, Registry } from "prom-client";
+import { type Counter, collectDefaultMetrics, Registry } from "@prometheus-io/client";
 import type { Metric, Sample } from "./exposition.ts";
 
 /** Returns a function that reads the metrics. Call it once: it starts to measure the delay of the event loop. */
 export function watchProcess(version: string): () => Promise<Metric[]> {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  // prom-client counts processor time only from now on.
+  // The client counts processor time only from now on.
   const { user, system } = process.cpuUsage();
   for (const [name, us] of Object.entries({
     cpu_user: user,
@@ -45,7 +45,7 @@ function memoryUsed(): number {
   return Math.max(heap / heapLimit, process.memoryUsage.rss() / processLimit);
 }
 
-/** A metric as prom-client returns it. The package's own types are different. */
+/** A metric as the client returns it. The package's own types are different. */
 interface ReadMetric extends Required<Omit<Metric, "samples">> {
   readonly values: readonly (Required<Pick<Sample, "labels" | "value">> & {
     readonly metricName?: string;

@@ -95,7 +95,7 @@ test("warnings name the line of a row", async () => {
   assert.match(warnings.join("\n"), /^the row at c.csv:3 has no effect on forwardAuth.web/m);
 });
 
-test("rows that are written page by page are read back, whatever their keys are", () => {
+test("rows that are written page by page are read back, whatever their keys are", async () => {
   const unit = fc.constantFrom(...'a ,;\t"\r\n\0\ufeff\ufffd#=\u{1f600}');
   const key = fc.oneof(
     fc.string({ unit, minLength: 1 }),
@@ -105,7 +105,7 @@ test("rows that are written page by page are read back, whatever their keys are"
     { key, plan: fc.constant("pro"), until: fc.constant(UNTIL) },
     { requiredKeys: ["key", "plan"], noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(row)), (pages) => {
       const rows: object[] = [];
       const bytes = Buffer.from(H + pages.map(writeCsvRows).join(""));

@@ -30,14 +30,7 @@ import { BLOCKED, type Policy } from "../policy/policy.ts";
  * - "overload": denied without a count.
  */
 export type Source =
-  | "local"
-  | "store"
-  | "cache"
-  | "credit"
-  | "fail-open"
-  | "fail-closed"
-  | "fallback"
-  | "overload";
+  "local" | "store" | "cache" | "credit" | "fail-open" | "fail-closed" | "fallback" | "overload";
 
 /**
  * Whether a decision comes from a count or an override. If not, its numbers describe nothing.

@@ -43,8 +43,7 @@ export interface CheckRequest<Name extends string = string> extends KeyRequest<N
 
 /** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */
 export type Requests<Name extends string = string> =
-  | CheckRequest<Name>
-  | readonly CheckRequest<Name>[];
+  CheckRequest<Name> | readonly CheckRequest<Name>[];
 
 /** Identifies a reservation: its id, with its request or its requests. Every Reservation is a Held. */
 export type Held = { readonly id: string; readonly ttlMs?: number | undefined } & (

@@ -28,10 +28,10 @@ const POLICIES: [string, fc.Arbitrary<Limit[]>, number][] = [
 ];
 
 for (const [name, limitsArbitrary, numRuns] of POLICIES) {
-  test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, () => {
+  test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, async () => {
     let waited = 0;
     let never = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
         const smallest = Math.min(...limits.map(numbersOf).map(({ limit }) => limit));
@@ -56,9 +56,9 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
     assert.ok(never > numRuns / 4, `${never} costs were above the limit`);
   });
 
-  test(`${name}: a peek returns the same decision as a check, and takes nothing`, () => {
+  test(`${name}: a peek returns the same decision as a check, and takes nothing`, async () => {
     const seen = { allowed: 0, denied: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
         replay(traffic, limits[0]!, key.clock, (cost) => {
@@ -90,9 +90,9 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
 }
 
 for (const algorithm of ALGORITHMS) {
-  test(`${algorithm}: allows exactly the costs up to the remaining units of a peek`, () => {
+  test(`${algorithm}: allows exactly the costs up to the remaining units of a peek`, async () => {
     const seen = { allowed: 0, denied: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
         replay(traffic, limit, key.clock, (cost) => {
@@ -109,9 +109,9 @@ for (const algorithm of ALGORITHMS) {
     assert.ok(seen.allowed > 300 && seen.denied > 300, JSON.stringify(seen));
   });
 
-  test(`${algorithm}: waits are exact to the microsecond`, () => {
+  test(`${algorithm}: waits are exact to the microsecond`, async () => {
     let waited = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
         const key = createOpenKey(limit);
         let now = START_US;
@@ -134,11 +134,11 @@ for (const algorithm of ALGORITHMS) {
     assert.ok(waited > 150, `${waited} denials were waited for`);
   });
 
-  test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit one millisecond before`, () => {
+  test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit one millisecond before`, async () => {
     let reset = 0;
     let again = 0;
     const used = fc.tuple(trafficArbitrary, trafficArbitrary);
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], used, (limit, [before, later]) => {
         const key = createTestKey([limit]);
         replay(before, limit, key.clock, (cost) => cost > 0 && key.check(cost));
@@ -181,11 +181,11 @@ function sameAnswers(
   return allowed;
 }
 
-test("mixed: after the longest reset of all limits, a key decides like an unused one", () => {
+test("mixed: after the longest reset of all limits, a key decides like an unused one", async () => {
   let allowed = 0;
   const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 }).map(nameTwins);
   const used = fc.tuple(trafficArbitrary, trafficArbitrary);
-  fc.assert(
+  await fc.assert(
     fc.property(mixed, used, (limits, [before, later]) => {
       const key = createTestKey(limits);
       // All limits take the same units, so each limit alone gives its own reset time.

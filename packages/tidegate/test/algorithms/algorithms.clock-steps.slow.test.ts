@@ -125,9 +125,9 @@ const LONGEST: Record<
 };
 
 for (const algorithm of ALGORITHMS) {
-  test(`${algorithm}: no lockout: clock steps lengthen a wait by at most one window`, () => {
+  test(`${algorithm}: no lockout: clock steps lengthen a wait by at most one window`, async () => {
     const seen = { denied: 0, longer: 0, never: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         limitArbitraries(false)[algorithm],
         trafficArbitrary,
@@ -155,9 +155,9 @@ for (const algorithm of ALGORITHMS) {
 for (const algorithm of ALGORITHMS) {
   const what =
     algorithm === "sliding-window" ? "at most some units of the previous window" : "nothing";
-  test(`${algorithm}: no flood: a clock step back frees ${what}`, () => {
+  test(`${algorithm}: no flood: a clock step back frees ${what}`, async () => {
     const seen = { stepped: 0, far: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         limitArbitraries(false)[algorithm],
         trafficArbitrary,
@@ -186,9 +186,9 @@ for (const algorithm of ALGORITHMS) {
 }
 
 for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
-  test(`${algorithm}: a fully refunded key is like an unused one, even after a clock step back`, () => {
+  test(`${algorithm}: a fully refunded key is like an unused one, even after a clock step back`, async () => {
     const stepArbitrary = fc.integer({ min: -2_500, max: 0 });
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], stepArbitrary, (limit, thousandths) => {
         const key = createOpenKey(limit);
         const fresh = createOpenKey(limit);
@@ -218,9 +218,9 @@ const FLOODS: [AlgorithmName, (limit: number, forward: number, back: number) => 
 ];
 
 for (const [algorithm, maxOf] of FLOODS) {
-  test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, () => {
+  test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, async () => {
     const seen = { steps: 0, beyond: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         limitArbitraries(false)[algorithm],
         trafficArbitrary,

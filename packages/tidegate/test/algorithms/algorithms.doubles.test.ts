@@ -51,9 +51,9 @@ const weighedArbitrary = fc
     return { windowMs, units, leftUs: Math.min(Math.max(there, 0), windowUs) };
   });
 
-test("sliding window: weights are exact up to units × microseconds = 2^52, and off by at most one above", () => {
+test("sliding window: weights are exact up to units × microseconds = 2^52, and off by at most one above", async () => {
   const seen = { exact: 0, large: 0, off: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(weighedArbitrary, ({ windowMs, units, leftUs }) => {
       const limit = slidingWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
       const { windowUs } = numbersOf(limit);
@@ -85,7 +85,7 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
   );
 });
 
-test("sliding window: waits are exact to the microsecond, for all numbers", () => {
+test("sliding window: waits are exact to the microsecond, for all numbers", async () => {
   let waited = 0;
   const askedArbitrary = fc.record({
     /** Of the limit, in thousandths. */
@@ -95,7 +95,7 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
     /** Difference between the limit and the units of the previous window. */
     more: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_000 })),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(weighedArbitrary, askedArbitrary, (weighed, { cost, taken, more }) => {
       const { windowMs, units, leftUs } = weighed;
       const limit = slidingWindow({

@@ -18,9 +18,9 @@ import { createTestKey } from "../support/test-key.ts";
 import { replay, trafficArbitrary } from "../support/traffic.ts";
 
 for (const algorithm of COUNTING) {
-  test(`${algorithm}, soft: never denies, and sets soft exactly if the cost exceeds the remaining units`, () => {
+  test(`${algorithm}, soft: never denies, and sets soft exactly if the cost exceeds the remaining units`, async () => {
     const seen = { within: 0, beyond: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(true)[algorithm], trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
         replay(traffic, limit, key.clock, (cost) => {
@@ -42,7 +42,7 @@ for (const algorithm of COUNTING) {
   });
 }
 
-test("soft limits beside hard ones do not decide, and lose no units to a denied request", () => {
+test("soft limits beside hard ones do not decide, and lose no units to a denied request", async () => {
   const seen = { denied: 0, flagged: 0 };
   const softLimit = fc.oneof(...COUNTING.map((algorithm) => limitArbitraries(true)[algorithm]));
   const both = fc.tuple(
@@ -50,7 +50,7 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
     softLimit,
     fc.nat(2),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(both, trafficArbitrary, ([hard, soft, at], traffic) => {
       const key = createTestKey([
         ...hard.slice(0, at),
@@ -75,10 +75,10 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
   assert.ok(seen.denied > 500 && seen.flagged > 500, JSON.stringify(seen));
 });
 
-test("shadow: always allows, sets shadow if the limits deny, and then takes nothing", () => {
+test("shadow: always allows, sets shadow if the limits deny, and then takes nothing", async () => {
   const seen = { allowed: 0, shadowed: 0 };
   const limits = fc.array(hardLimit, { minLength: 1, maxLength: 3 }).map(nameTwins);
-  fc.assert(
+  await fc.assert(
     fc.property(limits, trafficArbitrary, (list, traffic) => {
       const key = createTestKey(list, { shadow: true });
       const twin = createTestKey(list);
@@ -112,9 +112,9 @@ function isNear(given: Limit, remaining: number, share: number): boolean {
 }
 
 for (const algorithm of ALGORITHMS) {
-  test(`${algorithm}: nearLimit is set exactly from its threshold`, () => {
+  test(`${algorithm}: nearLimit is set exactly from its threshold`, async () => {
     const seen = { near: 0, far: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         limitArbitraries(false)[algorithm],
         shareArbitrary,
@@ -135,10 +135,10 @@ for (const algorithm of ALGORITHMS) {
   });
 }
 
-test("nearLimit: set exactly from the threshold for every limit and share, and not one unit below", () => {
+test("nearLimit: set exactly from the threshold for every limit and share, and not one unit below", async () => {
   const limits = fc.oneof(fc.integer({ min: 1, max: 1_000_000_000 }), fc.constant(1_000_000_000));
   let thresholds = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(limits, fc.integer({ min: 1, max: 100_000 }), (units, share) => {
       const limit = fixedWindow({ limit: units, window: "1d" });
       const key = createTestKey([limit], { nearLimit: `${share / 1_000}%` });
@@ -154,9 +154,9 @@ test("nearLimit: set exactly from the threshold for every limit and share, and n
   assert.ok(thresholds > 800, `${thresholds} thresholds were above a unit`);
 });
 
-test("nearLimit of several limits: set if any of them is near", () => {
+test("nearLimit of several limits: set if any of them is near", async () => {
   const seen = { near: 0, far: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(checkedLimit, { minLength: 2, maxLength: 3 }).map(nameTwins),
       trafficArbitrary,

@@ -13,9 +13,9 @@ import { createLedger, type Ledger } from "./ledgers.ts";
 
 for (const algorithm of ALGORITHMS) {
   const gives = COUNTING.includes(algorithm);
-  test(`${algorithm}: a refund returns ${gives ? "the units taken, and never more" : "nothing"}`, () => {
+  test(`${algorithm}: a refund returns ${gives ? "the units taken, and never more" : "nothing"}`, async () => {
     const seen = { given: 0, full: 0, again: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
         let turn = 0;
@@ -84,10 +84,10 @@ const KEPT: Record<string, fc.Arbitrary<Kept>> = {
 };
 
 for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
-  test(`${algorithm}: reserve, settle and refund match a ledger`, () => {
+  test(`${algorithm}: reserve, settle and refund match a ledger`, async () => {
     const seen = { less: 0, more: 0, debt: 0, nothing: 0 };
     const actuals = fc.array(fc.nat(12), { minLength: 60, maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(keptArbitrary, trafficArbitrary, actuals, (create, traffic, shares) => {
         const { limit, ledger } = create();
         const key = createTestKey([limit]);
@@ -137,8 +137,8 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
     assert.ok(enough && (algorithm === "token-bucket" || seen.nothing > 50), JSON.stringify(seen));
   });
 
-  test(`${algorithm}: a higher cost causes a debt, which ends; only a bucket has a floor`, () => {
-    fc.assert(
+  test(`${algorithm}: a higher cost causes a debt, which ends; only a bucket has a floor`, async () => {
+    await fc.assert(
       fc.property(keptArbitrary, fc.nat(12), (create, taken) => {
         const { limit } = create();
         const key = createOpenKey(limit);
@@ -169,9 +169,9 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
   });
 }
 
-test("token bucket: any span allows at most the capacity, the refill and the refunds", () => {
+test("token bucket: any span allows at most the capacity, the refill and the refunds", async () => {
   const seen = { given: 0, beyond: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(bucketRule, trafficArbitrary, (rule, traffic) => {
       const { capacity, units, periodMs } = rule;
       const limit = tokenBucket({ capacity, refill: `${units}/${periodMs}ms` });

@@ -140,10 +140,10 @@ const ruleArbitrary = fc.record({
 
 test("calendar window: a local day, week or month allows at most the limit, any such span twice that", {
   skip: onlyLong,
-}, () => {
+}, async () => {
   let beyond = 0;
   let odd = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       ruleArbitrary,
       fc.constantFrom(...STARTS),

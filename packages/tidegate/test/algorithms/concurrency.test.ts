@@ -162,9 +162,9 @@ function backAt(held: ReadonlyMap<number, Held>, missing: number): number {
   return Number.POSITIVE_INFINITY;
 }
 
-test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", () => {
+test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", async () => {
   const seen = { denied: 0, crashed: 0, extended: 0, full: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const { clock, acquire, change, peek } = createHolders(limit);
@@ -214,9 +214,9 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
     assert.ok(count > sized(150), `${what} ${count} times`);
 });
 
-test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", () => {
+test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", async () => {
   const seen = { steppedBack: 0, kept: 0, waited: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const { clock, acquire, change, peek } = createHolders(limit);

@@ -68,9 +68,9 @@ const ruleArbitrary = fc.record({
     .map((ms) => `${ms}ms`),
 });
 
-test("fixed window: each window allows at most the limit, any span of n windows n + 1 times that", () => {
+test("fixed window: each window allows at most the limit, any span of n windows n + 1 times that", async () => {
   let beyond = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = fixedWindow(rule);
       const allowed = allowedRequestsOf([limit], traffic);
@@ -94,8 +94,8 @@ test("fixed window: each window allows at most the limit, any span of n windows 
   );
 });
 
-test("fixed window: bursts on both sides of a boundary can get twice the limit, and n + 1 times over n windows", () => {
-  fc.assert(
+test("fixed window: bursts on both sides of a boundary can get twice the limit, and n + 1 times over n windows", async () => {
+  await fc.assert(
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 5 }), (rule, windows) => {
       const limit = fixedWindow(rule);
       const key = createTestKey([limit]);

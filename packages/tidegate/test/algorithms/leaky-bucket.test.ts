@@ -144,10 +144,10 @@ for (const [name, rules] of [
   ["at every rate", ruleArbitrary],
   ["with the largest numbers that are accepted", largeRuleArbitrary],
 ] as const) {
-  test(`leaky bucket: equal to exact integers, with delays, ${name}`, () => {
+  test(`leaky bucket: equal to exact integers, with delays, ${name}`, async () => {
     let waited = 0;
     let denied = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(rules, trafficArbitrary, (rule, traffic) => {
         const { departures, full } = departuresOf(rule, traffic);
         waited += departures.filter(({ at, toldUs }) => toldUs > at).length;
@@ -160,9 +160,9 @@ for (const [name, rules] of [
   });
 }
 
-test("leaky bucket: requests leave in order; any span passes the largest cost and the rate, within 1 ms", () => {
+test("leaky bucket: requests leave in order; any span passes the largest cost and the rate, within 1 ms", async () => {
   let spans = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const { departures, oracle } = departuresOf(rule, traffic);
       const { perUs, period } = oracle;
@@ -188,9 +188,9 @@ test("leaky bucket: requests leave in order; any span passes the largest cost an
   assert.ok(spans > 2_000, `${spans} spans held more than one`);
 });
 
-test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only if that many do", () => {
+test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only if that many do", async () => {
   let filled = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = queueOf(rule);
       const single = traffic.map((burst) => ({ ...burst, share: 0, cost: 1 }));
@@ -216,8 +216,8 @@ test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only i
   assert.ok(filled > sized(200), `${filled} were denied because the queue was full`);
 });
 
-test("leaky bucket: one leaves at once and `queue` wait, spaced by exactly the rate; a large cost leaves whole", () => {
-  fc.assert(
+test("leaky bucket: one leaves at once and `queue` wait, spaced by exactly the rate; a large cost leaves whole", async () => {
+  await fc.assert(
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 200 }), (rule, max) => {
       const capacity = Math.min(rule.capacity, max);
       const burst = { windows: 0, units: 0, aligned: false, us: 0, share: 0, cost: 1 };

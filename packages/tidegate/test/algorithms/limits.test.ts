@@ -9,11 +9,11 @@ import { limitArbitraries } from "../support/any-limit.ts";
 
 const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };
 
-test("a factory returns its options with the algorithm, and JSON keeps them", () => {
+test("a factory returns its options with the algorithm, and JSON keeps them", async () => {
   const options = { capacity: 100, refill: "10/s" };
   assert.deepEqual(tokenBucket(options), { algorithm: "token-bucket", ...options });
   const identityOf = (limit: Limit) => createPolicy("api", { limits: [limit] }).identity;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(...Object.values(limitArbitraries())), (limit) => {
       assert.equal(identityOf(JSON.parse(JSON.stringify(limit))), identityOf(limit));
     }),

@@ -63,8 +63,8 @@ const steps = fc.array(
   { minLength: 1, maxLength: 60 },
 );
 
-test("units return when their receipt says, whatever was refunded for others", () => {
-  fc.assert(
+test("units return when their receipt says, whatever was refunded for others", async () => {
+  await fc.assert(
     fc.property(steps, (history) => {
       const both = createBoth();
       for (const { act, us } of history) {

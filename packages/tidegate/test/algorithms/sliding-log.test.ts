@@ -97,10 +97,10 @@ const ruleArbitrary = fc.record({
     .map((ms) => `${ms}ms`),
 });
 
-test("sliding log: any span allows at most the limit, and a request within it is never denied", () => {
+test("sliding log: any span allows at most the limit, and a request within it is never denied", async () => {
   let denied = 0;
   let full = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingLog(rule);
       const key = createTestKey([limit]);
@@ -124,8 +124,8 @@ test("sliding log: any span allows at most the limit, and a request within it is
   assert.ok(full > sized(300), `${full} histories had a span that held the whole limit`);
 });
 
-test("sliding log: allows the whole limit again in every window, exactly when each unit is a window old", () => {
-  fc.assert(
+test("sliding log: allows the whole limit again in every window, exactly when each unit is a window old", async () => {
+  await fc.assert(
     fc.property(
       ruleArbitrary,
       fc.uniqueArray(fc.integer({ min: 1, max: 999 }), { maxLength: 8 }),
@@ -220,10 +220,10 @@ function ruleOf(given: Limit) {
   return { limit, window: `${windowUs / 1_000}ms` };
 }
 
-test("sliding log: never more entries than units, plus one for debt, for random histories", () => {
+test("sliding log: never more entries than units, plus one for debt, for random histories", async () => {
   let filled = 0;
   let inDebt = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.record({
         limit: fc.integer({ min: 1, max: 8 }),
@@ -276,7 +276,7 @@ test("sliding log: units taken at one instant share an entry, and all charges be
   assert.equal(full.log.unitsAt(3), 2);
 });
 
-test("sliding log: its ring buffer keeps order while it grows, wraps, and drops entries anywhere", () => {
+test("sliding log: its ring buffer keeps order while it grows, wraps, and drops entries anywhere", async () => {
   let grown = 0;
   const stepArbitrary = fc.oneof(
     { arbitrary: fc.constant("push"), weight: 6 },
@@ -284,7 +284,7 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
     { arbitrary: fc.nat(20), weight: 1 },
     { arbitrary: fc.constant("clear"), weight: 1 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(stepArbitrary, { minLength: 60, maxLength: 120 }), (steps) => {
       const log = new EntryLog();
       const model: [number, number][] = [];

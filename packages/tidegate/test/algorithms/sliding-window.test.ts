@@ -111,10 +111,10 @@ const ruleArbitrary = fc.record({
     .map((ms) => `${ms}ms`),
 });
 
-test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", () => {
+test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", async () => {
   let beyond = 0;
   let unevenly = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
       const { windowUs } = numbersOf(limit);
@@ -142,9 +142,9 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
   assert.ok(unevenly > sized(300), `${unevenly} spans had to allow for that`);
 });
 
-test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", () => {
+test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", async () => {
   let max = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       ruleArbitrary,
       fc.integer({ min: 1, max: 999 }),
@@ -172,9 +172,9 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
   assert.ok(max > sized(40), `${max} histories reached 2 L - 1`);
 });
 
-test("sliding window: after even traffic any span allows at most the limit", () => {
+test("sliding window: after even traffic any span allows at most the limit", async () => {
   let full = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       ruleArbitrary,
       fc.integer({ min: 1, max: 10 }),
@@ -232,10 +232,10 @@ function logAllowsAt(
   return at;
 }
 
-test("sliding window: of n units the m-th returns at m / n of the next window", () => {
+test("sliding window: of n units the m-th returns at m / n of the next window", async () => {
   let later = 0;
   let earlier = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
       const { windowUs } = numbersOf(limit);

@@ -109,12 +109,12 @@ describe("addressKey", () => {
     }
   });
 
-  it("all spellings and addresses of a prefix have one key, and other prefixes have others", () => {
+  it("all spellings and addresses of a prefix have one key, and other prefixes have others", async () => {
     const groups = fc.array(fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 0xffff })), {
       minLength: 8,
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         groups,
         fc.integer({ min: 32, max: 128 }),

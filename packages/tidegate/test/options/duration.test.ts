@@ -144,8 +144,8 @@ for (const [value, message] of wrong) {
   });
 }
 
-test("a duration is the same in every spelling", () => {
-  fc.assert(
+test("a duration is the same in every spelling", async () => {
+  await fc.assert(
     fc.property(spelledDuration, ({ milliseconds, text }) => {
       assert.equal(parseDuration("window", text), milliseconds, text);
     }),
@@ -153,9 +153,9 @@ test("a duration is the same in every spelling", () => {
   );
 });
 
-test("decimals are exact or rejected", () => {
+test("decimals are exact or rejected", async () => {
   const digits = fc.tuple(fc.nat(9_999), fc.stringMatching(/^\d{1,12}$/));
-  fc.assert(
+  await fc.assert(
     fc.property(digits, fc.constantFrom(...UNITS), ([whole, fraction], { unitMs, words }) => {
       const text = `${whole}.${fraction}${words[0]}`;
       const scale = 10n ** BigInt(fraction.length);
@@ -172,8 +172,8 @@ test("decimals are exact or rejected", () => {
   );
 });
 
-test("every text is a whole number of milliseconds or rejected", () => {
-  fc.assert(
+test("every text is a whole number of milliseconds or rejected", async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything()),
       (value) => {

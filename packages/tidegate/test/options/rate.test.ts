@@ -127,12 +127,12 @@ for (const [value, message] of wrong) {
 
 const separator = fc.constantFrom("/", " / ", " per ", " PER ");
 
-test("a rate is the same in every spelling", () => {
+test("a rate is the same in every spelling", async () => {
   const amount = fc.tuple(
     fc.integer({ min: 1, max: 999_999_999_999_999 }),
     fc.constantFrom("", ",", "_"),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       amount,
       separator,
@@ -148,10 +148,10 @@ test("a rate is the same in every spelling", () => {
   );
 });
 
-test("the suggestion in an error is the same rate", () => {
+test("the suggestion in an error is the same rate", async () => {
   const amount = fc.tuple(fc.integer({ min: 1, max: 9_999 }), fc.stringMatching(/^\d{1,4}$/));
   const periodMs = fc.integer({ min: 1, max: 100_000_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(amount, separator, periodMs, ([whole, fraction], per, milliseconds) => {
       let hint: string | undefined;
       try {
@@ -168,8 +168,8 @@ test("the suggestion in an error is the same rate", () => {
   );
 });
 
-test("every text is a valid rate or rejected", () => {
-  fc.assert(
+test("every text is a valid rate or rejected", async () => {
+  await fc.assert(
     fc.property(
       fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything()),
       (value) => {

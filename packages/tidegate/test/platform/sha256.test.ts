@@ -14,7 +14,7 @@ test("the portable hash equals that of Node with every padding, and for the long
   assertSameHash("€".repeat(65_536));
 });
 
-test("the portable hash equals that of Node for any code units", () => {
+test("the portable hash equals that of Node for any code units", async () => {
   const units = fc.uint16Array({ maxLength: 500, size: "max" });
-  fc.assert(fc.property(units, (codes) => assertSameHash(String.fromCharCode(...codes))));
+  await fc.assert(fc.property(units, (codes) => assertSameHash(String.fromCharCode(...codes))));
 });

@@ -215,7 +215,7 @@ function findSlowly(patterns: readonly string[], key: string, accepted: Readonly
   return fitting.toSorted((a, b) => (rankOf(a) < rankOf(b) ? 1 : -1))[0];
 }
 
-test("finds the same entries as a linear scan", () => {
+test("finds the same entries as a linear scan", async () => {
   const piece = fc.oneof(
     fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 4 }),
     fc.string({ unit: fc.constantFrom("a", "b", ":", "é", "💧"), maxLength: 8 }),
@@ -230,7 +230,7 @@ test("finds the same entries as a linear scan", () => {
     piece,
     fc.array(piece, { maxLength: 3 }).map((pieces) => pieces.join("")),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(fc.tuple(pattern, fc.boolean()), {
         selector: ([text]) => text,
@@ -252,7 +252,7 @@ test("finds the same entries as a linear scan", () => {
   );
 });
 
-test("finds the smallest range while ranges are added and deleted", () => {
+test("finds the smallest range while ranges are added and deleted", async () => {
   // Ten bits on both sides of the border between two groups.
   const bits = (minLength: number) =>
     fc.string({ unit: fc.constantFrom("0", "1"), minLength, maxLength: 10 });
@@ -285,5 +285,5 @@ test("finds the smallest range while ranges are added and deleted", () => {
       }
     },
   );
-  fc.assert(agrees, { numRuns: sized(1_000, 25) });
+  await fc.assert(agrees, { numRuns: sized(1_000, 25) });
 });

@@ -61,8 +61,8 @@ test("a bucket that fills slowly has a share that is exact in a double", () => {
   assert.ok(Number.isSafeInteger(share.windowUs) && share.windowUs >= numbersOf(bucket).windowUs);
 });
 
-test("all shares together are at most the limit, or one unit for each node", () => {
-  fc.assert(
+test("all shares together are at most the limit, or one unit for each node", async () => {
+  await fc.assert(
     fc.property(hardLimit, fc.integer({ min: 1, max: 10_000 }), (limit, nodes) => {
       const share = shareOfLimit(limit, nodes);
       assert.ok(Number.isInteger(share.limit) && share.limit >= 1);
@@ -72,8 +72,8 @@ test("all shares together are at most the limit, or one unit for each node", () 
   );
 });
 
-test("a share can be divided again for more nodes, and the share of one node is the limit", () => {
-  fc.assert(
+test("a share can be divided again for more nodes, and the share of one node is the limit", async () => {
+  await fc.assert(
     fc.property(hardLimit, nodesArbitrary, (limit, nodes) => {
       const again = partOfLimit(shareOfLimit(limit, nodes), 1, 1);
       assert.deepEqual(again, shareOfLimit(limit, nodes));
@@ -105,8 +105,8 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);
 });
 
-test("units taken under one share count under the next", () => {
-  fc.assert(
+test("units taken under one share count under the next", async () => {
+  await fc.assert(
     fc.property(hardLimit, nodesArbitrary, nodesArbitrary, (limit, before, after) => {
       const policy = createPolicy("api", { limits: [limit] });
       const store = new InMemory({ clock: createManualClock() });

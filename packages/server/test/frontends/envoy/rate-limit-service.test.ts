@@ -239,11 +239,11 @@ test("trap 1: different values of descriptors never share a key", () => {
   assert.equal(new Set(lists.map(buildDescriptorKey)).size, lists.length);
 });
 
-test("a pattern matches the same values as a regular expression", () => {
+test("a pattern matches the same values as a regular expression", async () => {
   const text = (letters: string) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 5 });
   const property = fc.property(text("ab*"), text("ab"), (pattern, value) => {
     const found = findRule(createRuleTree([{ key: "k", value: pattern }]), [{ key: "k", value }]);
     return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
   });
-  fc.assert(property, { numRuns: sized(3_000) });
+  await fc.assert(property, { numRuns: sized(3_000) });
 });

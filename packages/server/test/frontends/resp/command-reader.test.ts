@@ -14,12 +14,12 @@ function read(bytes: Buffer, packetBytes = bytes.length): string[][] {
   return commands;
 }
 
-test("commands are the same in packets of any size", () => {
+test("commands are the same in packets of any size", async () => {
   const part = fc.oneof(
     fc.string({ unit: "binary-ascii", size: "medium" }),
     fc.string({ unit: anyCharacter }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.array(part, { minLength: 1 })),
       fc.integer({ min: 1, max: 200 }),

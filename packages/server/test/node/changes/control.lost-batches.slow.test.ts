@@ -112,7 +112,9 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrency: tru
       isLost: fc.boolean(),
     });
     const expected: Record<string, string> = {};
-    for (const [index, { node, plan, keys, isLost }] of fc.sample(step, 40).entries()) {
+    for (const [index, { node, plan, keys, isLost }] of (
+      await fc.sample(step, { numRuns: 40 })
+    ).entries()) {
       await send(node, plan === "" ? { remove: keys } : { set: onPlan(plan, keys) });
       Object.assign(expected, all(plan, keys));
       if (isLost) await flush();

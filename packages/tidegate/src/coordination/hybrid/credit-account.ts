@@ -40,9 +40,7 @@ interface Answer {
 }
 
 type Standing =
-  | { readonly kind: "unknown" }
-  | { readonly kind: "known"; readonly answer: Answer }
-  | Limited;
+  { readonly kind: "unknown" } | { readonly kind: "known"; readonly answer: Answer } | Limited;
 
 /** The standings in which a node denies requests by itself. */
 interface Limited {

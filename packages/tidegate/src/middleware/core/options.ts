@@ -18,8 +18,7 @@ export type KeyFunction<Request> = (
 
 /** A value, or a function of the request that returns it, also in a promise. */
 export type ByRequest<Value, Arguments extends unknown[]> =
-  | Value
-  | ((...of: Arguments) => Value | Promise<Value>);
+  Value | ((...of: Arguments) => Value | Promise<Value>);
 
 /** Options of every middleware. `Name` is the union of the limiter's policy names. */
 export interface CommonOptions<Request, Name extends string = string> {

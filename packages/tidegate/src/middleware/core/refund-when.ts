@@ -4,8 +4,7 @@ import { show } from "../../options/problem.ts";
 
 /** A function that returns true for a refund. With a list of policies: one for each policy that may be refunded. */
 export type RefundWhen<Test, Name extends string = string> =
-  | Test
-  | { readonly [Policy in NoInfer<Name>]?: Test };
+  Test | { readonly [Policy in NoInfer<Name>]?: Test };
 
 /**
  * Returns whether `wants` returns true.

@@ -15,13 +15,7 @@ export const VERSION = 2;
 export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
 
 export type SavedRow =
-  | KeyRow
-  | PlainKeysRow
-  | LedgerRow
-  | RecordRow
-  | WaiterRow
-  | StoreRow
-  | PieceRow;
+  KeyRow | PlainKeysRow | LedgerRow | RecordRow | WaiterRow | StoreRow | PieceRow;
 
 /** Without `limits`, the key was removed. */
 export type KeyRow = [

@@ -181,7 +181,7 @@ const startArbitrary = fc.oneof(
   fc.constantFrom(...STARTS).map(([period, startsOn]) => [period, startsOn] as const),
 );
 
-function everywhere(
+async function everywhere(
   holds: (
     period: CalendarPeriod,
     zone: string,
@@ -189,7 +189,7 @@ function everywhere(
     startsOn: CalendarStart | undefined,
   ) => void,
 ) {
-  fc.assert(
+  await fc.assert(
     fc.property(startArbitrary, placeArbitrary, ([period, startsOn], { zone, nowUs }) =>
       holds(period, zone, nowUs, startsOn),
     ),
@@ -218,8 +218,8 @@ const LENGTHS_DAYS: Readonly<Record<CalendarPeriod, readonly [number, number]>> 
   year: [365, 366],
 };
 
-test("the second window contains the instant; all have their nominal length, except for clock changes", () => {
-  everywhere((period, zone, nowUs, startsOn) => {
+test("the second window contains the instant; all have their nominal length, except for clock changes", async () => {
+  await everywhere((period, zone, nowUs, startsOn) => {
     const boundaries = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
     assert.ok(boundaries[1]! <= nowUs && nowUs < boundaries[2]!);
     const [min, max] = LENGTHS_DAYS[period];
@@ -232,8 +232,8 @@ test("the second window contains the instant; all have their nominal length, exc
   });
 });
 
-test("windows tile: neighbouring windows have the same boundaries", () => {
-  everywhere((period, zone, nowUs, startsOn) => {
+test("windows tile: neighbouring windows have the same boundaries", async () => {
+  await everywhere((period, zone, nowUs, startsOn) => {
     const calendar = createCalendar(period, zone, startsOn);
     const here = [...calendar.boundariesAround(nowUs)];
     assert.deepEqual([...calendar.boundariesAround(here[2]!)].slice(0, 4), here.slice(1));
@@ -253,8 +253,8 @@ function isFirstDay(period: CalendarPeriod, startsOn: CalendarStart | undefined,
 
 test("a window starts when the wall clock first shows 00:00 of its first date, or skips it", {
   skip: onlyLong,
-}, () => {
-  everywhere((period, zone, nowUs, startsOn) => {
+}, async () => {
+  await everywhere((period, zone, nowUs, startsOn) => {
     for (const startUs of createCalendar(period, zone, startsOn).boundariesAround(nowUs)) {
       const shownUs = wallUs(zone, startUs);
       const midnightUs = Math.floor(shownUs / DAY_US) * DAY_US;
@@ -271,9 +271,9 @@ test("a window starts when the wall clock first shows 00:00 of its first date, o
   });
 });
 
-test("a day in UTC has 86,400 seconds, counted from the epoch", () => {
+test("a day in UTC has 86,400 seconds, counted from the epoch", async () => {
   const calendar = createCalendar("day", "UTC");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.maxSafeInteger(), (nowUs) => {
       const start = Math.floor(nowUs / DAY_US) * DAY_US;
       const expected = [-1, 0, 1, 2, 3].map((days) => start + days * DAY_US);

@@ -101,7 +101,7 @@ test("any mix of a batch, floods, a busy customer and a stall keeps the promises
     newKeys: fc.constantFrom(0, 0, 10, 24),
     stall: maybe(fc.record({ atMs: fc.nat(300), forMs: fc.constantFrom(20, 80, 150) })),
   });
-  return fc.assert(fc.asyncProperty(mixes, assertPromises), {
+  return fc.assert(fc.property(mixes, assertPromises), {
     numRuns: sized(30, 4),
     endOnFailure: true,
   });

@@ -69,8 +69,8 @@ function retryOf(history: readonly Known[], step: Step, now: number): number | n
   return last.retryMs === null || step.cost > LIMIT ? null : Math.ceil(last.retryMs - ageMs);
 }
 
-test("gives the same answers as a model without a size limit", () => {
-  fc.assert(
+test("gives the same answers as a model without a size limit", async () => {
+  await fc.assert(
     fc.property(fc.array(stepArbitrary, { maxLength: 60, size: "max" }), (steps) => {
       const cache = new DenialCache();
       const history: Known[] = [];
@@ -97,8 +97,8 @@ test("gives the same answers as a model without a size limit", () => {
   );
 });
 
-test("a small cache drops denials, and never contradicts the model", () => {
-  fc.assert(
+test("a small cache drops denials, and never contradicts the model", async () => {
+  await fc.assert(
     fc.property(
       fc.array(stepArbitrary, { maxLength: 60, size: "max" }),
       fc.integer({ min: 1, max: 6 }),

@@ -81,14 +81,14 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
 }
 
 for (const name of ALGORITHMS) {
-  test(`${name}: 1 to 10 nodes together keep the limit, or one unit for each node`, () => {
+  test(`${name}: 1 to 10 nodes together keep the limit, or one unit for each node`, async () => {
     const arbitrary = fc.tuple(
       limitArbitraries(false)[name],
       fc.integer({ min: 1, max: 10 }),
       trafficArbitrary,
       fc.nat({ max: 9 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, ([limit, nodes, traffic, first]) => {
         const { allowed, endUs } = allowedBy(limit, nodes, traffic.slice(0, 8), first);
         // In each window or refill. If there are more nodes than units, each node has one.

@@ -229,9 +229,9 @@ test("the decision names the limit that can never allow the cost", () => {
   }
 });
 
-test("fail-open allows up to the limits and denies nothing, for any limits", () => {
+test("fail-open allows up to the limits and denies nothing, for any limits", async () => {
   const { answers } = createAnswers();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(hardLimit, { minLength: 1, maxLength: 4 }).map(nameTwins),
       fc.boolean(),

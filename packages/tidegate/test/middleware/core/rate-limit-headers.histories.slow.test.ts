@@ -169,7 +169,7 @@ for (const [name, one] of everyKind) {
   it(`valid, within their ranges, and never too early: ${name}`, async () => {
     let told = 0;
     await fc.assert(
-      fc.asyncProperty(policiesOf(one), anyLimit, steps, async (policy, vip, all) => {
+      fc.property(policiesOf(one), anyLimit, steps, async (policy, vip, all) => {
         const history = new History(policy, [vip]);
         for (const step of all) {
           history.nowUs += step.gapUs;

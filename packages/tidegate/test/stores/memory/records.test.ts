@@ -48,13 +48,13 @@ test("a larger record takes the room of several", () => {
   assert.deepEqual([records.size, records.find("heaviest", 0) !== undefined], [1, true]);
 });
 
-test("keeps the same records as a simple list, for random histories", () => {
+test("keeps the same records as a simple list, for random histories", async () => {
   const steps = fc.array(fc.tuple(fc.nat(12), fc.nat(20), fc.integer({ min: 1, max: 3 })), {
     minLength: 20,
     maxLength: 120,
   });
   let dropped = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (history) => {
       const records = new Records<Value>(8, true);
       let list: { name: string; ends: number; bytes: number }[] = [];

@@ -19,8 +19,8 @@ const keyArbitrary = fc.oneof(
 );
 const asBytes = (name: string) => Buffer.from(name, "utf8").toString("hex");
 
-test("different policy keys have different names, also as bytes", () => {
-  fc.assert(
+test("different policy keys have different names, also as bytes", async () => {
+  await fc.assert(
     fc.property(policyArbitrary, keyArbitrary, policyArbitrary, keyArbitrary, (p, k, q, l) => {
       const same = p === q && k === l;
       assert.equal(asBytes(redisKey("t", p, k)) === asBytes(redisKey("t", q, l)), same);
@@ -29,9 +29,9 @@ test("different policy keys have different names, also as bytes", () => {
   );
 });
 
-test("different policy keys have different names with a custom hash tag", () => {
+test("different policy keys have different names with a custom hash tag", async () => {
   const tags = fc.func(fc.constantFrom("a", "b", "}", "{a}", "a}:{b"));
-  fc.assert(
+  await fc.assert(
     fc.property(
       tags,
       policyArbitrary,
@@ -52,8 +52,8 @@ test("different policy keys have different names with a custom hash tag", () => 
   assert.throws(() => empty("api", "k"), { code: "INVALID_OPTION", field: "hashTag" });
 });
 
-test("the hash tag contains the whole policy and key", () => {
-  fc.assert(
+test("the hash tag contains the whole policy and key", async () => {
+  await fc.assert(
     fc.property(policyArbitrary, keyArbitrary, (policy, key) => {
       const name = redisKey("tidegate", policy, key);
       assert.ok(name.startsWith("tidegate:v3:{"));

@@ -88,7 +88,7 @@ for (const [name, histories] of [
   ["moving periods", MOVING_PERIODS],
 ] as const) {
   test(`restarts change no answer of random histories: ${name}`, () =>
-    fc.assert(fc.asyncProperty(withSomeEdges(histories), compare), { numRuns: sized(100, 10) }));
+    fc.assert(fc.property(withSomeEdges(histories), compare), { numRuns: sized(100, 10) }));
 }
 
 test("the text of limits gives the same limits again, also those of a region", () => {

@@ -32,8 +32,8 @@ function expected(registers: readonly Register[], from: number) {
   return entries.filter(([, at]) => at > from).sort((one, other) => one[1] - other[1]);
 }
 
-test("the log returns all current registers in order, and finds them, for random histories", () => {
-  fc.assert(
+test("the log returns all current registers in order, and finds them, for random histories", async () => {
+  await fc.assert(
     fc.property(events, (history) => {
       const node = nodeStateOf("00000000000000aa");
       const open = new Map<number, Register>();

@@ -113,7 +113,7 @@ for (const [name, tls] of [
       fc.constant(Buffer.concat([head, Buffer.from("9\r\n\r\nshort")])),
     );
     await fc.assert(
-      fc.asyncProperty(noise, async (sent) => {
+      fc.property(noise, async (sent) => {
         const socket = await call(node.transport.port, sent);
         const closed = once(socket, "close");
         socket.end();
@@ -150,7 +150,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
     fc.constantFrom(...heads).map((head) => Buffer.concat([status, Buffer.from(head)])),
   );
   await fc.assert(
-    fc.asyncProperty(answers, async (given) => {
+    fc.property(answers, async (given) => {
       answer = given;
       const node = await startNode(context);
       node.transport.send(address, bytes("x"));
@@ -228,7 +228,9 @@ test("a message with a wrong sender address only causes lost messages", async (c
   const wrong = ["", "a b:1", "host:99999", "host:0", "http://host", "1.2.3:4", "[x]:1", "[::1"];
   for (const address of wrong) a.transport.send(address, bytes("x"));
   assert.deepEqual(a.lost, new Array(wrong.length).fill("unreachable"));
-  fc.assert(fc.property(fc.string(), (address) => a.transport.send(`${address}:port`, bytes("x"))));
+  await fc.assert(
+    fc.property(fc.string(), (address) => a.transport.send(`${address}:port`, bytes("x"))),
+  );
   const { length } = a.lost;
   // Host names that are invalid in a URL, or do not exist.
   const odd = ["tidegate.1:8083", "a.0x7f:1", "1.2.3.4.5.6.x.7:1", "_:1", "xn--a:1"];

@@ -126,8 +126,8 @@ function settle(nodes: readonly Node[]): void {
   assert.fail("it does not settle");
 }
 
-test("all nodes converge after any history of late, lost, repeated and truncated messages", () => {
-  fc.assert(
+test("all nodes converge after any history of late, lost, repeated and truncated messages", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 5 }),
       fc.constantFrom(60, 200, 100_000),
@@ -208,8 +208,8 @@ const stateAfter = (list: readonly Uint8Array[]) => {
   return one.state();
 };
 
-test("merging is commutative, associative and idempotent", () => {
-  fc.assert(
+test("merging is commutative, associative and idempotent", async () => {
+  await fc.assert(
     fc.property(
       messages.chain((list) => {
         return fc.tuple(fc.constant(list), fc.shuffledSubarray(list, { minLength: list.length }));

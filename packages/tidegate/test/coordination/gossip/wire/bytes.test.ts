@@ -30,8 +30,8 @@ const field = fc.oneof(
   }),
 );
 
-test("values survive encoding in order, without remaining bytes", () => {
-  fc.assert(
+test("values survive encoding in order, without remaining bytes", async () => {
+  await fc.assert(
     fc.property(fc.array(field, { maxLength: 60 }), (fields) => {
       const writer = new ByteWriter();
       for (const { kind, value } of fields) {

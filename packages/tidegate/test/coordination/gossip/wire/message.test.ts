@@ -242,7 +242,7 @@ test("a truncated message is rejected at every length", () => {
   }
 });
 
-test("random registers survive encoding", () => {
+test("random registers survive encoding", async () => {
   const register = fc.record({
     policy: fc.constantFrom("api", "login", "x"),
     name: fc.string({ unit: anyCharacter, minLength: 1, maxLength: 40 }),
@@ -254,7 +254,7 @@ test("random registers survive encoding", () => {
       { maxLength: 8 },
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(register, { maxLength: 20 }), fc.nat(20), (registers, from) => {
       const node = nodeStateOf(one);
       for (const { policy, name, ...rest } of registers) {
