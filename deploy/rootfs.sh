@@ -27,12 +27,12 @@ for name in "${names[@]}"; do
     -f "$packed/$(cat "$packed/name")" -C "$service/packages/$name"
 done
 
-# The packages that they need, from node_modules: those of `npm start`. `npm ls` would add optional peers.
+# The packages that they need, from node_modules. `npm ls` would add optional peers.
 node --input-type=module --eval '
   import { existsSync } from "node:fs";
   import { readLock } from "./scripts/setup/packages.mjs";
-  import { serviceEntries } from "./scripts/setup/service-packages.mjs";
-  for (const path of Object.keys(serviceEntries(readLock("."), true)))
+  import { serviceEntries } from "./scripts/packing/service-packages.mjs";
+  for (const path of Object.keys(serviceEntries(readLock())))
     if (path.includes("node_modules/") && existsSync(path)) console.log(path);' |
   tar -c --exclude=.bin --files-from=- | tar -x -C "$service" --no-same-owner
 

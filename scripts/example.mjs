@@ -3,9 +3,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
-import { ensurePackages, root } from "./setup/packages.mjs";
+import { ensurePackages, ensureService, root } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
-import { ensureService } from "./setup/service-packages.mjs";
 
 const WITH_OWN_REDIS = ["notifications", "distant-regions", "noisy-neighbour", "demo"];
 

@@ -5,10 +5,9 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { whenOrphaned } from "./setup/orphaned.mjs";
-import { root } from "./setup/packages.mjs";
+import { ensureService, root } from "./setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
 import { exitWith } from "./setup/run-source.mjs";
-import { ensureService } from "./setup/service-packages.mjs";
 
 // One Ctrl-C arrives here twice: from the terminal, and forwarded by npm. The service treats a second signal as "at
 // once", so the echo must not reach it.

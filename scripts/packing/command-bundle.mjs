@@ -38,27 +38,6 @@ export const getBuiltins = {
   },
 };
 
-/** Writes the licence of each package that has code in the bundle. Fails if one has no licence file. */
-export const listLicences = {
-  name: "list-licences",
-  generateBundle(_, bundle) {
-    const ids = Object.values(bundle).flatMap(({ moduleIds = [] }) => moduleIds);
-    const folders = ids.flatMap(
-      (id) => /^.*\/node_modules\/(@[^/]+\/)?[^/]+/.exec(id.replaceAll(sep, "/"))?.[0] ?? [],
-    );
-    const texts = Array.from(new Set(folders), (folder) => {
-      const { name, version } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
-      const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
-      if (files.length === 0) this.error(`${name} has no licence file: keep it out of the bundle`);
-      const text = files
-        .map((file) => readFileSync(`${folder}/${file}`, "utf8").trim())
-        .join("\n\n");
-      return `## ${name} ${version}\n\n${text}\n`;
-    });
-    this.emitFile({ type: "asset", fileName: "LICENSES.txt", source: texts.sort().join("\n") });
-  },
-};
-
 /** Copies the scenarios and their JSON Schema to dist/, and points the bundled simulator to that folder. */
 export const shipScenarios = {
   name: "ship-scenarios",

@@ -2,7 +2,8 @@
 
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
-import { getBuiltins, keepPlaces, listLicences, shipScenarios } from "./command-bundle.mjs";
+import license from "rollup-plugin-license";
+import { getBuiltins, keepPlaces, shipScenarios } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
@@ -10,7 +11,12 @@ const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tideg
 /** A package of this repository among the devDependencies is bundled, so that users need not install it. */
 const isPart = (id) =>
   /^tidegate-/.test(id) && id.split("/")[0] in (manifest.devDependencies ?? {});
+/** The library has no dependencies, so its build inlines this one. */
+const INLINED = "@noble/hashes";
 const isPackage = (id) => /^[@a-z]/.test(id) && !isAbsolute(id);
+
+/** Writes the licence of each package that has code in the bundle. */
+const listLicences = license({ thirdParty: { output: "dist/LICENSES.txt" } });
 
 const common = {
   cwd: process.cwd(),
@@ -18,20 +24,28 @@ const common = {
   entry: sources,
   tsconfig: "tsconfig.build.json",
   target: false,
-  deps: { neverBundle: (id) => isPackage(id) && !isPart(id), onlyBundle: [] },
+  deps: {
+    neverBundle: (id) => isPackage(id) && !isPart(id) && !id.startsWith(INLINED),
+    onlyBundle: manifest.name === "tidegate" ? [INLINED] : [],
+  },
   dts: true,
   outExtensions: () => ({ js: ".js", dts: ".d.ts" }),
   clean: false,
   failOnWarn: true,
   // It comes with every use of TypeScript 7.
   suppressWarnings: ["TypeScript Go is experimental"],
-  // Else a busy machine would cause a warning.
-  checks: { bundlerTimings: false },
+  checks: {
+    // Else a busy machine would cause a warning.
+    bundlerTimings: false,
+    // It only says that a command may load one more chunk than it needs.
+    ineffectiveChunkOptimization: false,
+  },
 };
 
 /** Code that several entry points use stands in shared chunks, so each class exists once. */
 const library = {
   ...common,
+  plugins: manifest.name === "tidegate" ? [listLicences] : [],
   outputOptions: {
     chunkFileNames: "chunks/[name]-[hash].js",
     esModule: true,

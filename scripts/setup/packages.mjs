@@ -1,67 +1,158 @@
-// Installs the packages of package-lock.json if they are missing, so that the first command in a fresh clone works.
-// Runs on any Node from 18 on, and needs no package.
+// Runs `npm install` if the packages are missing or out of date, so that the first command in a fresh clone works.
+// Runs on Node 20, and needs no package.
+//
+// It is not `npm ci`, because that first empties node_modules: a service may be running on it, and node_modules/.cache
+// holds the programs that the tests have downloaded.
 
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** The directory of the repository. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** npm's record of the installed packages, which it writes as its last step. */
-export const RECORD = join("node_modules", ".package-lock.json");
-/** Exists while an install runs, and after one was interrupted or has failed. Holds the id of the process. */
-export const INSTALLING = join("node_modules", ".installing");
+const MODULES = join(root, "node_modules");
+/** Holds the scope of the last install with the hash of its lock file, or UNFINISHED while npm runs. */
+const STAMP = join(MODULES, ".installed");
+const UNFINISHED = "unfinished";
+/** Holds the id of the process that installs, so that two terminals take turns. */
+const MUTEX = join(MODULES, ".installing");
+const POLL_MS = 200;
 
-/** Installs all packages of package-lock.json unless they are installed. Ends the process on failure. */
-export function ensurePackages(directory = root) {
-  if (!isInstalled(directory)) install(directory, "all");
+/** The options of npm for each scope. The frameworks are optional peers of the library, and the service needs none. */
+const SCOPES = {
+  service: ["--omit=dev", "--omit=peer", "--omit=optional"],
+  all: ["--include=dev"],
+};
+
+/** Installs all packages unless they are installed. Ends the process on failure. */
+export function ensurePackages() {
+  ensure("all");
 }
 
-/** Runs install.mjs in a process of its own, so that it can show progress while this one waits. */
-export function install(directory, scope) {
-  const script = fileURLToPath(new URL("install.mjs", import.meta.url));
-  const options = { stdio: ["ignore", 2, 2] };
-  const { status } = spawnSync(process.execPath, [script, directory, scope], options);
-  if (status !== 0) process.exit(status ?? 130);
+/** Like ensurePackages(), without the tools that only tests and builds need. */
+export function ensureService() {
+  ensure("service");
 }
 
-/** Returns whether the `wanted` entries of package-lock.json are installed. An `npm install` by hand counts. */
-export function isInstalled(directory, wanted = readLock(directory)) {
-  return !existsSync(join(directory, INSTALLING)) && isRecorded(directory, wanted);
+function ensure(scope) {
+  if (isInstalled(scope)) return;
+
+  takeMutex();
+  // Another terminal may have installed the packages meanwhile.
+  const hasSucceeded = isInstalled(scope) || install(scope);
+  rmSync(MUTEX);
+  if (!hasSucceeded) process.exit(1);
 }
 
-/** Returns whether npm's record has the `wanted` entries, and their directories exist. */
-export function isRecorded(directory, wanted) {
-  const present = readPackages(join(directory, RECORD));
-  if (wanted === undefined || present === undefined) return false;
-  return Object.entries(wanted).every(([path, entry]) => {
-    if (path === "") return true;
-    const found = present[path];
-    if (found === undefined) return mayBeAbsent(entry);
-    return (
-      found.version === entry.version &&
-      found.integrity === entry.integrity &&
-      existsSync(join(directory, path, "package.json"))
-    );
-  });
+function isInstalled(scope) {
+  return [stampOf("all"), stampOf(scope)].includes(readIfPresent(STAMP));
 }
 
-/** Packages for other platforms are optional, and absent here. */
-export function mayBeAbsent(entry) {
-  return entry.optional === true || entry.devOptional === true || entry.peer === true;
+function stampOf(scope) {
+  const lock = readFileSync(join(root, "package-lock.json"));
+  return `${scope} ${createHash("sha256").update(lock).digest("hex")}`;
 }
 
-/** Returns the entries of package-lock.json by path, or undefined if it cannot be read. */
-export function readLock(directory) {
-  return readPackages(join(directory, "package-lock.json"));
+function install(wanted) {
+  // npm removes the packages that it omits, so a clone that has the tools must ask for them again.
+  const scope = existsSync(join(MODULES, "@biomejs/biome")) ? "all" : wanted;
+  if (readIfPresent(STAMP) === UNFINISHED) removePackages();
+
+  console.error(`Installing ${scope === "all" ? "all packages" : "the service"} with npm ...`);
+  writeFileSync(STAMP, UNFINISHED);
+  const { status, error } = runNpm(["install", "--no-save", ...SCOPES[scope]]);
+  if (status === 0) {
+    writeFileSync(STAMP, stampOf(scope));
+    return true;
+  }
+
+  // Unless it was killed, npm has undone its own changes.
+  if (status !== null) rmSync(STAMP);
+  if (error) console.error(error.message);
+  console.error(
+    "The packages could not be installed. Check the registry with `npm ping`, and try again.",
+  );
+  return false;
 }
 
-export function readPackages(file) {
+/** An install that was killed leaves packages half unpacked, and npm would take them for complete. */
+function removePackages() {
+  const kept = [".cache", basename(STAMP), basename(MUTEX)];
+  const hoisted = readdirSync(MODULES)
+    .filter((name) => !kept.includes(name))
+    .map((name) => join(MODULES, name));
+  const ofWorkspaces = Object.keys(readLock())
+    .filter((path) => path !== "" && !path.includes("node_modules/"))
+    .map((path) => join(root, path, "node_modules"));
+
+  for (const path of [...hoisted, ...ofWorkspaces]) rmSync(path, { recursive: true, force: true });
+}
+
+function runNpm(args) {
+  // Standard output may belong to the calling command, such as `npm pack --json`.
+  const options = { cwd: root, stdio: ["ignore", 2, 2] };
+  const cli = process.env.npm_execpath;
+  if (cli?.endsWith("npm-cli.js")) return spawnSync(process.execPath, [cli, ...args], options);
+  return spawnSync("npm", args, { ...options, shell: process.platform === "win32" });
+}
+
+function takeMutex() {
+  mkdirSync(MODULES, { recursive: true });
+  let hasWaited = false;
+
+  while (!createMutex()) {
+    const holder = Number(readIfPresent(MUTEX));
+    if (holder > 0 && !isRunning(holder)) {
+      rmSync(MUTEX, { force: true });
+      continue;
+    }
+
+    if (!hasWaited) {
+      console.error(
+        `Waiting for the install in another terminal. If there is none, delete ${MUTEX}.`,
+      );
+      hasWaited = true;
+    }
+    sleep(POLL_MS);
+  }
+}
+
+function createMutex() {
   try {
-    return JSON.parse(readFileSync(file, "utf8")).packages;
-  } catch {
-    return undefined;
+    writeFileSync(MUTEX, String(process.pid), { flag: "wx" });
+    return true;
+  } catch (error) {
+    if (error.code === "EEXIST") return false;
+    throw error;
+  }
+}
+
+function isRunning(pid) {
+  try {
+    // In a container, a killed install may have had the same id as this process.
+    return pid !== process.pid && process.kill(pid, 0);
+  } catch (error) {
+    return error.code === "EPERM";
+  }
+}
+
+function sleep(ms) {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
+/** Returns the entries of package-lock.json by path. */
+export function readLock() {
+  return JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")).packages;
+}
+
+function readIfPresent(file) {
+  try {
+    return readFileSync(file, "utf8");
+  } catch (error) {
+    if (error.code === "ENOENT") return undefined;
+    throw error;
   }
 }

@@ -2,36 +2,23 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { readLock, root } from "./packages.mjs";
+import { root } from "./packages.mjs";
 
 /** Makes Node load the packages' TypeScript sources instead of the last build. */
 export const SOURCE_CONDITION = "--conditions=@tidegate/source";
 
-/** Holds the Node of `npm start` until all packages are installed. npm never changes this directory. */
-export const SERVICE_NODE = join(root, "node_modules", ".node");
-/** The program, in a package of Node. */
-export const NODE_FILE = process.platform === "win32" ? "bin/node.exe" : "bin/node";
-
+const PINNED = join(
+  root,
+  "node_modules/node/bin",
+  process.platform === "win32" ? "node.exe" : "node",
+);
 const OLDEST = [22, 18];
 
-/** Returns the version of Node in package-lock.json. */
-export function pinnedVersion() {
-  return readLock(root)["node_modules/node"].version;
-}
-
-/** Returns the path of the pinned Node if it is installed, or of this one if it is new enough, or undefined. */
-export function findNode() {
-  const pinned = join(root, "node_modules", "node", NODE_FILE);
-  if (existsSync(pinned)) return pinned;
-  if (isNewEnough(process.versions.node)) return process.execPath;
-  const own = join(SERVICE_NODE, pinnedVersion(), NODE_FILE);
-  return existsSync(own) ? own : undefined;
-}
-
-/** Returns the path of the Node to run. Ends the process with a message if none is new enough. */
+/** Returns the path of the pinned Node or, if that is missing, of this one. Ends the process if that is too old. */
 export function pinnedNode() {
-  const found = findNode();
-  if (found !== undefined) return found;
+  if (existsSync(PINNED)) return PINNED;
+  if (isNewEnough(process.versions.node)) return process.execPath;
+
   console.error(
     [
       `Tidegate needs Node ${OLDEST.join(".")} or newer, and this is Node ${process.versions.node}.`,

@@ -31,7 +31,7 @@ function storeEntry(file: string, store: string, packages: readonly string[] = [
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
   { files: ["errors.ts"], may: [], packages: [] },
-  { files: ["platform/"], may: [], packages: ["node:"] },
+  { files: ["platform/"], may: [], packages: ["node:", "@noble/hashes"] },
   { files: ["options/"], may: ["errors.ts"], packages: [] },
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
   { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },

@@ -87,3 +87,17 @@ holds("links in documents resolve", documents, (path, text) => linkProblems(path
 holds("commands and files quoted in documents exist", documents, (_path, text) =>
   commandProblems(text, referable),
 );
+
+// The scripts install with `npm install --no-save`, which would hide a lock file that is out of date.
+test("package-lock.json has the dependencies of each package.json", () => {
+  const locked = JSON.parse(read("package-lock.json")).packages;
+  const folders = Object.keys(locked).filter((path) => !path.includes("node_modules/"));
+
+  for (const folder of folders) {
+    const manifest = JSON.parse(read(`${folder || "."}/package.json`));
+    for (const field of ["dependencies", "devDependencies"]) {
+      const remedy = `${field} of ${folder || "the root"} differ: run npm install`;
+      assert.deepEqual(locked[folder][field] ?? {}, manifest[field] ?? {}, remedy);
+    }
+  }
+});

@@ -70,43 +70,36 @@ const INSTALL_ALL = [
   'import("./scripts/setup/packages.mjs").then((m) => m.ensurePackages())',
 ];
 const installAll = () => start(INSTALL_ALL).ended();
-const fileIds = () =>
-  ["node_modules/preact/package.json", "packages/server/node_modules/commander/package.json"].map(
-    (path) => statSync(at(path)).ctimeMs,
-  );
+const whenUnpacking = (name: string) =>
+  eventually(() => assert.ok(existsSync(at(`node_modules/${name}`))), 240_000, 10);
 
-test("a killed install heals; two starts at once install only the service, once, and no Node", async () => {
+test("a killed install heals, and two starts at once install only the service, once", async () => {
   const killed = start(["scripts/start.mjs"]);
-  await eventually(() => assert.ok(existsSync(at("node_modules/.service/node_modules/pino"))));
+  await whenUnpacking("pino");
   await killed.stop("SIGKILL");
+  writeFileSync(at("node_modules/pino/left-over"), "");
+
   // A second service on the same database would refuse to start.
   const services = await Promise.all([serve(), serve({ TIDEGATE_DATA_DIRECTORY: at("second") })]);
-  assert.deepEqual(
-    services
-      .map(({ output }) => output)
-      .join("")
-      .match(/^Installing .*/gm),
-    ["Installing the packages of the service into node_modules ..."],
-  );
-  for (const name of ["express", "@nestjs", "@grpc", "@biomejs", "typescript", "node", ".node"])
+
+  const output = services.map((service) => service.output).join("");
+  assert.deepEqual(output.match(/^Installing .*/gm), ["Installing the service with npm ..."]);
+  for (const name of ["pino/left-over", "@nestjs/core", "@biomejs/biome", "typescript"])
     assert.equal(existsSync(at(`node_modules/${name}`)), false, name);
   await Promise.all(services.map((service) => service.stop()));
 });
 
-test("an old Node gets the pinned one; its service survives installs of all packages, also a killed one", async () => {
+test("an old Node runs the service on the pinned one, which survives the install of all packages", async () => {
   const port = await freePort();
   const service = await serve({ NODE_OPTIONS: OLD_NODE, TIDEGATE_ADMIN_PORT: String(port) });
-  const { node } = JSON.parse(read("package.json")).devDependencies;
-  assert.ok(service.output.startsWith(`Installing Node ${node} `), service.output);
-  const before = fileIds();
-  const killed = start(INSTALL_ALL);
-  await eventually(() => assert.ok(existsSync(at("node_modules/koa"))), 240_000);
-  await killed.stop("SIGKILL");
+  const unpackedAt = () => statSync(at("node_modules/preact/package.json")).ctimeMs;
+  const before = unpackedAt();
+
   const { code, output } = await installAll();
+
   assert.equal(code, 0, output);
-  assert.match(output, /^ {2}\d+ s: \d+ of \d+ packages$/m);
-  assert.deepEqual(fileIds(), before, "the packages of the service were left alone");
-  for (const path of ["express", "typescript", "node/bin/node", ".cache/kept"])
+  assert.equal(unpackedAt(), before, "the packages of the service were left alone");
+  for (const path of ["@nestjs/core", "typescript", "node/bin/node", ".cache/kept"])
     assert.ok(existsSync(at(`node_modules/${path}`)), path);
   await assertServesDashboard(port);
   await service.stop();
@@ -121,12 +114,13 @@ test("after that, neither command installs or removes anything", async () => {
     assert.equal(readFileSync(at(path), "utf8"), read(path));
 });
 
-test("a package that the lock file lacks is an error", async () => {
-  const manifest = JSON.parse(read("package.json"));
-  manifest.devDependencies["is-number"] = "7.0.0";
-  writeFileSync(at("package.json"), JSON.stringify(manifest));
+test("after a change of the lock file, a start installs again, and keeps the tools", async () => {
+  writeFileSync(at("package-lock.json"), `${read("package-lock.json")}\n`);
   rmSync(at("node_modules/koa"), { recursive: true });
-  const { code, output } = await installAll();
-  assert.equal(code, 1);
-  assert.match(output, /package\.json asks for other packages than package-lock\.json has/);
+
+  const service = await serve();
+  await service.stop();
+
+  assert.match(service.output, /^Installing all packages/);
+  assert.ok(existsSync(at("node_modules/koa")));
 });

@@ -253,8 +253,22 @@ test("the service has the licence of each package in its bundle", () => {
     "utf8",
   );
   for (const name of ["commander", "js-yaml", "pino", "sonic-boom", "valibot"])
-    assert.match(text, RegExp(`^## ${name} [\\d.]+\n\n[^#]*Copyright`, "m"));
+    assert.match(licenceOf(name, text), /Copyright/, name);
 });
+
+test("the library has no dependencies, and the licence of the package that it inlines", () => {
+  const library = join(elsewhere, "node_modules/tidegate");
+  const manifest = JSON.parse(readFileSync(join(library, "package.json"), "utf8"));
+  const text = readFileSync(join(library, "dist/LICENSES.txt"), "utf8");
+
+  assert.equal(manifest.dependencies, undefined);
+  assert.match(licenceOf("@noble/hashes", text), /Copyright/);
+});
+
+/** Returns the entry of a package in the text of a LICENSES.txt, or "". */
+function licenceOf(name: string, text: string): string {
+  return text.split(/^Name: /m).find((entry) => entry.startsWith(`${name}\n`)) ?? "";
+}
 
 test("the tidegate command runs from an unpacked package beside its dependencies", async () => {
   const unpacked = join(elsewhere, "unpacked");

@@ -13,59 +13,12 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
-const { isInstalled } = await load("setup/packages.mjs");
-const { serviceEntries } = await load("setup/service-packages.mjs");
+const { serviceEntries } = await load("packing/service-packages.mjs");
 const { isNewEnough } = await load("setup/pinned-node.mjs");
 const { testRunnerArguments } = await load("testing/test-arguments.mjs");
 const { downloadPrograms, findOnPath } = await load("programs/debian-programs.mjs");
 
 const temporary = temporaryFolder("scripts");
-
-function write(file: string, content: unknown): void {
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, JSON.stringify(content));
-}
-
-describe("an install is complete", () => {
-  const a = { version: "1.0.0", integrity: "sha512-a" };
-  const other = { version: "1.0.0", integrity: "sha512-b", optional: true };
-  const wanted = { "": {}, "node_modules/a": a, "node_modules/other-platform": other };
-  const rows: readonly (readonly [string, object | undefined, readonly string[], boolean])[] = [
-    ["never installed", undefined, [], false],
-    ["interrupted: packages, but no record of npm's", undefined, ["node_modules/a"], false],
-    ["all there but an optional one", { "node_modules/a": a }, ["node_modules/a"], true],
-    ["one lacks", {}, ["node_modules/a"], false],
-    [
-      "another version",
-      { "node_modules/a": { ...a, version: "1.0.1" } },
-      ["node_modules/a"],
-      false,
-    ],
-    [
-      "another content",
-      { "node_modules/a": { ...a, integrity: "sha512-c" } },
-      ["node_modules/a"],
-      false,
-    ],
-    ["recorded, then deleted", { "node_modules/a": a }, [], false],
-    [
-      "another content of an optional one",
-      { "node_modules/a": a, "node_modules/other-platform": a },
-      [],
-      false,
-    ],
-  ];
-  for (const [index, [name, recorded, present, complete]] of rows.entries()) {
-    test(name, () => {
-      const directory = join(temporary, `install-${index}`);
-      write(join(directory, "package-lock.json"), { packages: wanted });
-      if (recorded)
-        write(join(directory, "node_modules", ".package-lock.json"), { packages: recorded });
-      for (const path of present) write(join(directory, path, "package.json"), {});
-      assert.equal(isInstalled(directory), complete);
-    });
-  }
-});
 
 test("the service needs its dependencies and their required peers, each from the nearest directory", () => {
   const needed = {
@@ -82,13 +35,12 @@ test("the service needs its dependencies and their required peers, each from the
   };
   const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
   assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
-  // A package of the repository that the build bundles is needed only to run from the sources.
+  // The build has bundled the packages of the repository that the service has among its devDependencies.
   const part = {
     "node_modules/tool": { link: true, resolved: "packages/tool" },
     "packages/tool": {},
   };
-  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }), { ...needed, ...part });
-  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }, true), needed);
+  assert.deepEqual(serviceEntries({ ...needed, ...others, ...part }), needed);
 });
 
 test("accepts each Node that strips types", () => {
