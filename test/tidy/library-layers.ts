@@ -134,7 +134,14 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["middleware/core/short-form.ts"],
-    may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/", "middleware/core/options.ts"],
+    may: [
+      ...DOWN,
+      "limiter.ts",
+      "create-limiter.ts",
+      "runtime/",
+      "middleware/core/options.ts",
+      "middleware/core/misuse.ts",
+    ],
     packages: [],
   },
   framework("express", ["express"]),

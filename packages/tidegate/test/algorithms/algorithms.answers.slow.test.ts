@@ -134,7 +134,7 @@ for (const algorithm of ALGORITHMS) {
     assert.ok(waited > 150, `${waited} denials were waited for`);
   });
 
-  test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit one millisecond before`, async () => {
+  test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit a millisecond before`, async () => {
     let reset = 0;
     let again = 0;
     const used = fc.tuple(trafficArbitrary, trafficArbitrary);

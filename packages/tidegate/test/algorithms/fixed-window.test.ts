@@ -94,7 +94,7 @@ test("fixed window: each window allows at most the limit, any span of n windows 
   );
 });
 
-test("fixed window: bursts on both sides of a boundary can get twice the limit, and n + 1 times over n windows", async () => {
+test("fixed window: bursts around a boundary can get twice the limit, and n + 1 times over n windows", async () => {
   await fc.assert(
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 5 }), (rule, windows) => {
       const limit = fixedWindow(rule);

@@ -216,7 +216,7 @@ test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only i
   assert.ok(filled > sized(200), `${filled} were denied because the queue was full`);
 });
 
-test("leaky bucket: one leaves at once and `queue` wait, spaced by exactly the rate; a large cost leaves whole", async () => {
+test("leaky bucket: one leaves at once and `queue` wait, at exactly the rate; a big cost leaves whole", async () => {
   await fc.assert(
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 200 }), (rule, max) => {
       const capacity = Math.min(rule.capacity, max);

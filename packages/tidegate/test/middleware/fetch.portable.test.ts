@@ -10,7 +10,9 @@ it("tidegate/fetch, /hono, /next and /ai import only files of the library", asyn
   const hooks = registerHooks({
     resolve(specifier, context, next) {
       const isLibrary = context.parentURL?.includes("/packages/tidegate/");
-      if (isLibrary && !specifier.startsWith(".")) imported.push(specifier);
+      // The build inlines this package.
+      const isInlined = specifier.startsWith("@noble/hashes/");
+      if (isLibrary && !isInlined && !specifier.startsWith(".")) imported.push(specifier);
       return next(specifier, context);
     },
   });
