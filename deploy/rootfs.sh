@@ -38,13 +38,10 @@ node --input-type=module --eval '
 
 # Stay: licences, and the types of files that a service reads. Go: tests, documents, and builds for browsers.
 find "$service" -regextype posix-extended -type f \( -name '.*' -o \
-  ! -iregex '.*(\.([cm]?js|css|json|node|wasm|proto|lua|yaml)|/(licen[cs]e|copying|notice)[^/]*)' \) -delete
+  ! -iregex '.*(\.([cm]?js|json|node|wasm|proto|lua|yaml)|/(licen[cs]e|copying|notice)[^/]*)' \) -delete
 find "$service" -regextype posix-extended -type d \
   -regex '.*/node_modules/(@[^/]+/)?[^/@]+/(tests?|docs?|examples?|bench(marks?)?|browser)|.*/protobufjs/dist' \
   -prune -exec rm -r {} +
-# The dashboard serves one build of each of its libraries.
-find "$service"/node_modules/{preact,htm,uplot} -regextype posix-extended -type f ! -regex \
-  '.*/(LICENSE|node_modules/[^/]+/package\.json|dist/((preact|hooks|htm)\.mjs|uPlot\.(esm\.js|min\.css)))' -delete
 find "$service" -type d -empty -delete
 
 # The command. The image has no `env` to find Node.

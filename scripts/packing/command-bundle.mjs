@@ -2,8 +2,12 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { posix, relative, resolve, sep } from "node:path";
+import { pathToFileURL } from "node:url";
 
 const DIST = "<dist>";
+
+/** The builds of the command and of the embedded service run at the same time, and share this promise. */
+let bundledDashboard;
 
 /**
  * The service finds its files relative to its modules. So `import.meta.url` of a module stays the address that it would
@@ -35,6 +39,16 @@ export const getBuiltins = {
           .map((target) => `const ${target.trim()} = globalThis.process.getBuiltinModule(${id});`)
           .join(" "),
     );
+  },
+};
+
+/** Replaces the module that bundles the dashboard's page with its result, so that users need no bundler. */
+export const inlineDashboard = {
+  name: "inline-dashboard",
+  async load(id) {
+    if (!id.endsWith("dashboard-bundle.ts")) return undefined;
+    bundledDashboard ??= import(pathToFileURL(id).href).then((module) => module.bundleDashboard());
+    return `export const bundleDashboard = async () => (${JSON.stringify(await bundledDashboard)});`;
   },
 };
 

@@ -16,6 +16,7 @@ const INPUTS = [
 /** A package is compiled against the sources of the others. */
 const INPUTS_OF_EACH = [
   "src",
+  "dashboard",
   "package.json",
   "tsconfig.build.json",
   "npm-readme.md",

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import license from "rollup-plugin-license";
-import { getBuiltins, keepPlaces, shipScenarios } from "./command-bundle.mjs";
+import { getBuiltins, inlineDashboard, keepPlaces, shipScenarios } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
@@ -67,7 +67,7 @@ const commonJs = {
 const service = {
   ...common,
   dts: false,
-  plugins: [keepPlaces],
+  plugins: [keepPlaces, inlineDashboard],
   outputOptions: { chunkFileNames: "chunks/[name]-[hash].js" },
 };
 
@@ -86,7 +86,7 @@ const command = {
   ],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
-  plugins: [keepPlaces, getBuiltins, listLicences, shipScenarios],
+  plugins: [keepPlaces, inlineDashboard, getBuiltins, listLicences, shipScenarios],
   outputOptions: {
     chunkFileNames: "cli/chunks/[name]-[hash].js",
     comments: false,

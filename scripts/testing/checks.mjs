@@ -25,7 +25,7 @@ const LUA_FORMAT = {
   program: "@johnnymorganz/stylua-bin/run.js",
   args: ["--check", "packages/tidegate/src"],
 };
-const TYPES = [types("tsconfig.json"), types("tsconfig.dashboard.json")];
+const TYPES = [types("tsconfig.json"), types("packages/server/dashboard/tsconfig.json")];
 const IMPORTS = {
   title: "Imports (dependency-cruiser)",
   program: "dependency-cruiser/bin/dependency-cruiser.mjs",

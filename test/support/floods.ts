@@ -61,7 +61,7 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
     port: "admin",
     connections: 4,
     input: () =>
-      "GET /dashboard/uplot.js HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n".repeat(900),
+      "GET /dashboard/main.js HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n".repeat(900),
   },
   "pipelined probes": {
     port: "http",

@@ -10,9 +10,10 @@ import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts
 import { allFiles, exists, ROOT, read } from "./repository-files.ts";
 
 const files = allFiles();
-const isCode = (path: string) => /\.(ts|mjs|js)$/.test(path);
+const isCode = (path: string) => /\.(tsx?|mjs|js)$/.test(path);
 const isText = (path: string) =>
-  /\.(ts|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
+  /\.(tsx?|mjs|js|lua|proto|py|go|md|json|ya?ml)$/.test(path) &&
+  !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run generate`. */
 const REDIS_SCRIPTS = [
   "packages/tidegate/src/stores/redis/script.ts",

@@ -48,7 +48,7 @@ export function formatCost(cost: Cost): string {
     .join(" and ");
 }
 
-/** The names of denials that no limit has decided, in words. The dashboard imports them from "#words". */
+/** The names of denials that no limit has decided, in words. The dashboard shows them too. */
 export const DENIAL_WORDS: ReadonlyMap<string, string> = new Map([
   ["blocked", "blocked"],
   ["(fail-closed)", "store outage"],

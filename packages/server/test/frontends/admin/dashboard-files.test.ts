@@ -19,6 +19,5 @@ test("the content security policy allows no other host and no inline code", asyn
   const directives = String(headers["content-security-policy"]).split("; ");
   assert.ok(directives.includes("default-src 'none'"));
   assert.ok(directives.includes("frame-ancestors 'none'"));
-  for (const directive of directives)
-    assert.match(directive, /^\S+( '(none|self|script|sha256-\S+)')+$/);
+  for (const directive of directives) assert.match(directive, /^\S+( '(none|self|script)')+$/);
 });

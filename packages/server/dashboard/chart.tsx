@@ -2,35 +2,38 @@
 
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { duration, localTime, short } from "./format.js";
-import { html } from "./html.js";
-import { between, currentRange, withRange } from "./range.js";
+import type { History } from "../src/node/history-resources.ts";
+import { duration, localTime, short } from "./format.ts";
+import { between, currentRange, withRange } from "./range.tsx";
 
-/** @import { History } from "../src/node/history-resources.ts" */
+interface Line {
+  label: string;
+  /** Name of a colour. */
+  tone: string;
+  /** One for each step, or a limit. */
+  values: number[] | number;
+  /** Of other lines, so it may lie on top of one. */
+  isPart?: boolean;
+}
 
-/**
- * @typedef {object} Line
- * @property {string} label
- * @property {string} tone name of a colour
- * @property {number[] | number} values one for each step, or a limit
- * @property {boolean} [isPart] of other lines, so it may lie on top of one
- */
+interface Props {
+  title: string;
+  history: History;
+  lines: Line[];
+  isSmall?: boolean;
+}
 
-/** @typedef {{ title: string, history: History, lines: Line[], isSmall?: boolean }} Props */
-
-const OUTCOMES = /** @type {const} */ ([
+const OUTCOMES = [
   ["allowed", "Allowed", "accent"],
   ["denied", "Denied", "bad"],
   ["degraded", "Degraded", "warn"],
   ["shadowDenied", "Shadow would deny", "muted"],
-]);
+] as const;
 
-/**
- * Returns the lines of the requests, added up. Rare outcomes have a line only if they occur.
- * @param {readonly { points: readonly Partial<Record<(typeof OUTCOMES)[number][0], number>>[] }[]} all
- * @returns {Line[]}
- */
-export function outcomeLines(all) {
+/** Returns the lines of the requests, added up. Rare outcomes have a line only if they occur. */
+export function outcomeLines(
+  all: readonly { points: readonly Partial<Record<(typeof OUTCOMES)[number][0], number>>[] }[],
+): Line[] {
   return OUTCOMES.map(([name, label, tone], index) => {
     const values = (all[0]?.points ?? []).map((_, step) =>
       all.reduce((sum, { points }) => sum + (points[step]?.[name] ?? 0), 0),
@@ -46,25 +49,22 @@ const TICKS = [
   ...[1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1_440, 2_880, 10_080, 43_200].map((m) => 60 * m),
 ];
 
-/** @param {string} name */
-const colour = (name) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
-/** @param {string} iso */
-const secondsOf = (iso) => Date.parse(iso) / 1_000;
+const colour = (name: string) => getComputedStyle(document.body).getPropertyValue(`--${name}`);
+const secondsOf = (iso: string) => Date.parse(iso) / 1_000;
 
 const DARK = matchMedia("(prefers-color-scheme: dark)");
 
-/** @param {Omit<Props, "history"> & { history: History | undefined }} props */
-export function Chart(props) {
+export function Chart(props: Omit<Props, "history"> & { history: History | undefined }) {
   if (props.history === undefined || props.lines.length === 0) {
     const text = whyEmpty(props.history);
-    return html`<p class="empty ${props.isSmall ? "small-chart" : ""}">${text}</p>`;
+    return <p class={`empty ${props.isSmall ? "small-chart" : ""}`}>{text}</p>;
   }
+
   const key = [props.history.isUnfinished, ...props.lines.map(({ label }) => label)].join();
-  return html`<${Plot} key=${key} ...${props} />`;
+  return <Plot key={key} {...props} history={props.history} />;
 }
 
-/** @param {History | undefined} history */
-function whyEmpty(history) {
+function whyEmpty(history: History | undefined) {
   if (!history?.isOn || history.gaps.length > 0) return "No history is available.";
   return currentRange() || history.policies.length > 0
     ? "Nothing to draw in this range."
@@ -74,12 +74,11 @@ function whyEmpty(history) {
 /**
  * "Now" begins a step before the first request or fault, so that young traffic fills the chart, but not before
  * the first node has started. All charts of a page begin together.
- * @param {History} history
  */
-function firstStep({ from, stepMs, firstStartAt = from, policies, events, gaps }) {
+function firstStep({ from, stepMs, firstStartAt = from, policies, events, gaps }: History) {
   if (currentRange() || gaps.length > 0) return 0;
-  /** @param {string} at */
-  const stepOf = (at) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs);
+
+  const stepOf = (at: string) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs);
   const requests = policies
     .map(({ points }) => points.findIndex(({ allowed, denied }) => allowed + denied > 0))
     .filter((index) => index >= 0);
@@ -94,12 +93,12 @@ function firstStep({ from, stepMs, firstStartAt = from, policies, events, gaps }
 /**
  * Returns the start of each step, in seconds. The step in which the first node started begins with that start, so that
  * its traffic is not drawn earlier.
- * @param {History} history
  */
-function stepStarts({ from, to, stepMs, firstStartAt = from }) {
+function stepStarts({ from, to, stepMs, firstStartAt = from }: History) {
   const step = stepMs / 1_000;
   const firstStart = secondsOf(firstStartAt);
   const length = Math.round((secondsOf(to) - secondsOf(from)) / step);
+
   return Array.from({ length }, (_, index) => {
     const start = secondsOf(from) + index * step;
     return start < firstStart && firstStart < start + step ? firstStart : start;
@@ -114,20 +113,18 @@ const WRITE_SECONDS = 2;
 /**
  * Scales the count of an unfinished step to a whole step, so that steady traffic is a level line. Scaling stops at the
  * count of the previous step, because a short burst would otherwise become a peak that never happened.
- * @param {(number | null)[]} counts @param {number} share of the last step that has been counted
+ * @param share of the last step that has been counted
  */
-function estimateLastStep(counts, share) {
+function estimateLastStep(counts: (number | null)[], share: number) {
   const last = counts.at(-1) ?? null;
   if (last === null) return null;
   return Math.max(last, Math.min(counts.at(-2) ?? 0, share > 0 ? last / share : Infinity));
 }
 
-/**
- * Returns the counts to draw: those of steps that the nodes are still writing are estimates.
- * @param {(number | null)[]} counts @param {History} history
- */
-function withEstimates(counts, { to, now, stepMs, isUnfinished }) {
+/** Returns the counts to draw: those of steps that the nodes are still writing are estimates. */
+function withEstimates(counts: (number | null)[], { to, now, stepMs, isUnfinished }: History) {
   if (!isUnfinished) return counts;
+
   const step = stepMs / 1_000;
   const elapsed = secondsOf(now) - (secondsOf(to) - step);
   const share = (elapsed - LAG_SECONDS) / step;
@@ -136,13 +133,13 @@ function withEstimates(counts, { to, now, stepMs, isUnfinished }) {
   if (elapsed < WRITE_SECONDS && ended.length > 0) {
     ended[ended.length - 1] = estimateLastStep(ended, share + 1);
   }
+
   return [...ended, estimateLastStep([...ended, counts.at(-1) ?? null], share)];
 }
 
-/** @param {Props} props */
-function Plot({ title, history, lines, isSmall = false }) {
-  const element = useRef(/** @type {HTMLElement | null} */ (null));
-  const plot = useRef(/** @type {uPlot | undefined} */ (undefined));
+function Plot({ title, history, lines, isSmall = false }: Props) {
+  const element = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
   const events = useRef(history.events);
   const from = secondsOf(history.from);
   const step = history.stepMs / 1_000;
@@ -154,10 +151,11 @@ function Plot({ title, history, lines, isSmall = false }) {
     ({ at }) => first === 0 || secondsOf(at) >= from + first * step,
   );
   // If a part of the history is missing, an empty step is unknown, not zero.
-  const isUnknown = (/** @type {number} */ index) =>
+  const isUnknown = (index: number) =>
     history.gaps.length > 0 &&
     !lines.some(({ values }) => typeof values !== "number" && values[index]);
   const starts = times.slice(0, -1);
+
   const counts = lines.map(({ values }) =>
     starts
       .map((_, index) => {
@@ -166,22 +164,27 @@ function Plot({ title, history, lines, isSmall = false }) {
       })
       .slice(first),
   );
+
   const counted = useRef(counts);
   counted.current = [starts.slice(first), ...counts];
+
   const columns = counts.map((column) => {
     const drawn = withEstimates(column, history);
     return [...drawn, drawn.at(-1) ?? null];
   });
-  /** @type {uPlot.AlignedData} */
-  const data = [times.slice(first), ...columns];
+
+  const data: uPlot.AlignedData = [times.slice(first), ...columns];
   useLayoutEffect(() => plot.current?.setData(data));
+
   useLayoutEffect(() => {
-    const parent = /** @type {HTMLElement} */ (element.current);
+    const parent = element.current as HTMLElement;
     const size = () => ({ width: parent.clientWidth, height: isSmall ? 96 : 200 });
+
     const hooks = {
-      drawAxes: [(/** @type {uPlot} */ own) => drawEvents(own, events.current)],
+      drawAxes: [(own: uPlot) => drawEvents(own, events.current)],
       setSelect: [zoom],
     };
+
     const created = new uPlot(
       {
         ...size(),
@@ -191,6 +194,7 @@ function Plot({ title, history, lines, isSmall = false }) {
       data,
       parent,
     );
+
     plot.current = created;
     // A resize inside the observer's callback would trigger the observer again.
     const observer = new ResizeObserver(() =>
@@ -199,6 +203,7 @@ function Plot({ title, history, lines, isSmall = false }) {
     observer.observe(parent);
     const redraw = () => created.redraw();
     DARK.addEventListener("change", redraw);
+
     return () => {
       DARK.removeEventListener("change", redraw);
       observer.disconnect();
@@ -206,39 +211,48 @@ function Plot({ title, history, lines, isSmall = false }) {
       plot.current = undefined;
     };
   }, []);
+
   const peaks = lines.map(
     ({ label }, index) => `${label} ${short(Math.max(...(columns[index] ?? []).map(Number)))}`,
   );
-  return html`<div class="chart" ref=${element} role="img" aria-label="${title}, at most: ${peaks.join(", ")}" />`;
+
+  return (
+    <div
+      class="chart"
+      ref={element}
+      role="img"
+      aria-label={`${title}, at most: ${peaks.join(", ")}`}
+    />
+  );
 }
 
-/** @param {uPlot} plot */
-function zoom(plot) {
+function zoom(plot: uPlot) {
   const { left, width } = plot.select;
-  const msAt = (/** @type {number} */ x) => Math.round(1_000 * plot.posToVal(x, "x"));
+  const msAt = (x: number) => Math.round(1_000 * plot.posToVal(x, "x"));
   if (width > 0) location.hash = withRange(between(msAt(left), msAt(left + width)));
 }
 
-/** @param {string} kind */
-export const isFault = (kind) => kind === "outage" || kind === "loss";
+export const isFault = (kind: string) => kind === "outage" || kind === "loss";
 
-/** Many changes or restarts must not hide an outage. @param {{ kind: string }} a @param {{ kind: string }} b */
-export const outagesFirst = (a, b) => Number(isFault(b.kind)) - Number(isFault(a.kind));
+/** Many changes or restarts must not hide an outage. */
+export const outagesFirst = (a: { kind: string }, b: { kind: string }) =>
+  Number(isFault(b.kind)) - Number(isFault(a.kind));
 
-/** An outage is a band, any other event a line. @param {uPlot} plot @param {History["events"]} events */
-function drawEvents(plot, events) {
+/** An outage is a band, any other event a line. */
+function drawEvents(plot: uPlot, events: History["events"]) {
   const { ctx, bbox } = plot;
   const end = bbox.left + bbox.width;
-  const xOf = (/** @type {string} */ at) =>
+  const xOf = (at: string) =>
     Math.max(bbox.left, Math.min(end, plot.valToPos(secondsOf(at), "x", true)));
-  /** @type {number[][]} */
-  const labels = [];
+  const labels: number[][] = [];
   ctx.save();
+
   Object.assign(ctx, {
     font: `${11 * devicePixelRatio}px system-ui`,
     textAlign: "left",
     textBaseline: "bottom",
   });
+
   for (const { at, until, kind } of events.toSorted(outagesFirst)) {
     const x = xOf(at);
     const width = kind === "outage" ? (until ? xOf(until) : end) - x : 0;
@@ -252,48 +266,56 @@ function drawEvents(plot, events) {
     ctx.fillText(kind, left, bbox.top - 1);
     labels.push([left, left + textWidth]);
   }
+
   ctx.restore();
 }
 
-/**
- * @param {Line[]} lines @param {{ isSmall: boolean, isUnfinished: boolean }} options
- * @param {{ current: (number | null)[][] }} counted for the legend: the starts of the steps, then the unscaled counts
- * @returns {Omit<uPlot.Options, "width" | "height">}
- */
-function plotOptions(lines, { isSmall, isUnfinished }, counted) {
-  /** At midnight, the day. @param {number} seconds */
-  const clock = (seconds) => {
+/** `counted` is for the legend: it has the starts of the steps, then the unscaled counts. */
+function plotOptions(
+  lines: Line[],
+  { isSmall, isUnfinished }: { isSmall: boolean; isUnfinished: boolean },
+  counted: { current: (number | null)[][] },
+): Omit<uPlot.Options, "width" | "height"> {
+  /** At midnight, the day. */
+  const clock = (seconds: number) => {
     const time = new Date(seconds * 1_000).toLocaleTimeString("en-GB").replace(/:00$/, "");
     return time === "00:00"
       ? new Date(seconds * 1_000).toLocaleDateString("en-GB", { day: "numeric", month: "short" })
       : time;
   };
+
   /** A limit applies to one step, so a total beside it would mislead. */
   const hasLimit = lines.some(({ values }) => typeof values === "number");
-  /** @param {uPlot} plot @param {number} series */
-  const summary = ({ data }, series) => {
+
+  const summary = ({ data }: uPlot, series: number) => {
     const values = Array.from(counted.current[series] ?? [], Number);
     if (hasLimit) return series === 0 ? "Peak" : short(Math.max(...values));
     // Under "Now", the page has live figures. The history lags, so its total would contradict them.
     if (!currentRange()) return series === 0 ? `About ${LAG_SECONDS} s behind` : "";
     if (series > 0) return short(values.reduce((sum, value) => sum + value, 0));
+
     const length = duration(1_000 * (Number(data[0].at(-1)) - Number(data[0][0])));
     return isUnfinished ? `Total, last ${length}` : `Total over ${length}`;
   };
-  /** Without a cursor, the legend sums up the chart. @type {(format: typeof clock) => uPlot.Series.Value} */
-  const legend = (format) => (plot, _value, series, index) => {
-    if (typeof index !== "number") return summary(plot, series);
-    const isLast = index >= plot.data[0].length - 2;
-    const value = counted.current[series]?.at(isLast ? -1 : index);
-    if (typeof value !== "number") return "unknown";
-    return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
-  };
+
+  /** Without a cursor, the legend sums up the chart. */
+  const legend: (format: typeof clock) => uPlot.Series.Value =
+    (format) => (plot, _value, series, index) => {
+      if (typeof index !== "number") return summary(plot, series);
+
+      const isLast = index >= plot.data[0].length - 2;
+      const value = counted.current[series]?.at(isLast ? -1 : index);
+      if (typeof value !== "number") return "unknown";
+      return format(value) + (series === 0 && isLast && isUnfinished ? ", so far" : "");
+    };
+
   const axis = {
     font: "12px system-ui",
     stroke: () => colour("muted"),
     grid: { stroke: () => colour("border"), width: 1 },
     ticks: { show: false },
   };
+
   return {
     padding: [16, 20, 0, 0],
     legend: {
@@ -324,16 +346,17 @@ function plotOptions(lines, { isSmall, isUnfinished }, counted) {
   };
 }
 
-/** Lines have no area, because the colours of areas would mix. @param {Line} line */
-function seriesOf({ label, tone, values, isPart }) {
+/** Lines have no area, because the colours of areas would mix. */
+function seriesOf({ label, tone, values, isPart }: Line) {
   const isLimit = typeof values === "number";
   const stepped = uPlot.paths.stepped?.({ align: 1 });
-  return /** @satisfies {uPlot.Series} */ ({
+
+  return {
     label,
     width: 2,
     dash: isLimit ? [8, 6] : isPart ? [3, 3] : [],
     stroke: () => colour(tone),
     points: { show: false },
     ...(stepped && { paths: stepped }),
-  });
+  } satisfies uPlot.Series;
 }

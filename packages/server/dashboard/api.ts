@@ -5,25 +5,39 @@ import { useEffect, useState } from "preact/hooks";
 const TOKEN = "tidegate-token";
 const TIMEOUT_MS = 15_000;
 
-/** @typedef {{ status: number, detail: string, field?: string }} Problem The status is 0 if no answer arrived. */
+/** The status is 0 if no answer arrived. */
+export interface Problem {
+  status: number;
+  detail: string;
+  field?: string;
+}
+
+/** The result of a request. While a resource is polled, it may have both its last data and a problem. */
+interface Answer<T> {
+  data?: T;
+  problem?: Problem;
+}
+
+interface CallOptions {
+  method?: string;
+  body?: object;
+  read?: "json" | "blob";
+}
 
 export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
 
-/** Stores or deletes the token. The reload removes all data of the previous caller. @param {string} [token] */
-export function setToken(token) {
+/** Stores or deletes the token. The reload removes all data of the previous caller. */
+export function setToken(token?: string) {
   if (token === undefined) sessionStorage.removeItem(TOKEN);
   else sessionStorage.setItem(TOKEN, token);
   location.reload();
 }
 
-/**
- * Never rejects.
- * @template T
- * @param {string} path below /admin/v1/
- * @param {{ method?: string, body?: object, read?: "json" | "blob" }} options
- * @returns {Promise<{ data?: T, problem?: Problem }>}
- */
-export async function call(path, { method = "GET", body, read = "json" } = {}) {
+/** Sends a request to a path below /admin/v1/. Never rejects. */
+export async function call<T>(
+  path: string,
+  { method = "GET", body, read = "json" }: CallOptions = {},
+): Promise<Answer<T>> {
   try {
     const response = await fetch(`admin/v1/${path}`, {
       method,
@@ -47,24 +61,20 @@ export async function call(path, { method = "GET", body, read = "json" } = {}) {
   }
 }
 
-/** @param {Problem | undefined} problem */
-export const isAccessProblem = (problem) => problem?.status === 401 || problem?.status === 403;
+export const isAccessProblem = (problem: Problem | undefined) =>
+  problem?.status === 401 || problem?.status === 403;
 
 /**
  * Polls a resource while the tab is visible, until the service rejects the caller. Keeps the last data if a request
- * fails.
- * @template T
- * @param {string} path
- * @param {unknown} version a new value causes a request at once
- * @returns {{ data?: T, problem?: Problem }}
+ * fails. A new value of `version` causes a request at once.
  */
-export function useResource(path, version, everyMs = 2_000) {
-  const [state, setState] = useState(/** @type {{ data?: T, problem?: Problem }} */ ({}));
+export function useResource<T>(path: string, version: unknown, everyMs = 2_000): Answer<T> {
+  const [state, setState] = useState<Answer<T>>({});
   useEffect(() => {
     let isActive = true;
     let timer = 0;
     const poll = async () => {
-      const answer = await call(path);
+      const answer = await call<T>(path);
       if (!isActive) return;
       setState((last) => (answer.problem ? { ...last, ...answer } : answer));
       if (!isAccessProblem(answer.problem)) timer = window.setTimeout(pollIfVisible, everyMs);

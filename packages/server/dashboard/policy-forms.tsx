@@ -1,7 +1,8 @@
 // The forms that change a policy. Each keeps the other options of the policy.
 
-import { html } from "./html.js";
-import { describeDifference, LimitFields, readLimits } from "./limit-fields.js";
+import type { PolicyEntry } from "../src/node/resources.ts";
+import { describeDifference, LimitFields, readLimits } from "./limit-fields.tsx";
+import type { Form } from "./service.ts";
 
 const AFTER_REVERT = {
   code: "The definition in the code applies again.",
@@ -9,22 +10,28 @@ const AFTER_REVERT = {
   example: "The example policy applies again. If no example has this name, the policy is removed.",
 };
 
-/**
- * @param {import("../src/node/resources.ts").PolicyEntry} policy @param {number} revision
- * @param {keyof typeof AFTER_REVERT} source
- */
-export function policyForms({ name, definition }, revision, source) {
+export function policyForms(
+  { name, definition }: PolicyEntry,
+  revision: number,
+  source: keyof typeof AFTER_REVERT,
+) {
   const { limits } = definition;
   const request = { method: "PUT", path: `policies/${name}`, revision };
-  return /** @satisfies {Record<string, import("./service.js").Form>} */ ({
+
+  return {
     edit: {
       ...request,
       title: `Edit the limits of ${name}`,
       action: "Save limits",
-      content: html`<p>
-          Only the limits that you change are saved, and they stay until you revert. New numbers keep the counts.
-        </p>
-        <${LimitFields} initial=${limits} />`,
+      content: (
+        <>
+          <p>
+            Only the limits that you change are saved, and they stay until you revert. New numbers
+            keep the counts.
+          </p>
+          <LimitFields initial={limits} />
+        </>
+      ),
       read: (fields) => ({
         definition: { ...definition, limits: [...readLimits(fields, limits).values()] },
         base: definition,
@@ -37,7 +44,7 @@ export function policyForms({ name, definition }, revision, source) {
       title: `Revert ${name} to the ${source}`,
       action: "Revert",
       isDangerous: true,
-      content: html`<p>${AFTER_REVERT[source]}</p>`,
+      content: <p>{AFTER_REVERT[source]}</p>,
     },
-  });
+  } satisfies Record<string, Form>;
 }

@@ -1,0 +1,42 @@
+// Asks for a token after the service has rejected the caller.
+
+import { hasToken, type Problem, setToken } from "./api.ts";
+import { PageHead, ProblemNotice, withFields } from "./components.tsx";
+
+export function SignInPage({ problem }: { problem: Problem }) {
+  const submit = (fields: FormData) => setToken(String(fields.get("token")).trim());
+  return (
+    <main class="sign-in">
+      <form class="card" onSubmit={withFields(submit)}>
+        <p class="brand">
+          <img src="dashboard/icon.svg" alt="" />
+          Tidegate
+        </p>
+        <PageHead
+          title="Sign in"
+          note="Enter a token with the read or admin permission. Only this tab stores it."
+        />
+        {(hasToken() || problem.status === 403) && <ProblemNotice problem={problem} />}
+        <label>
+          Token
+          <input
+            name="token"
+            type="password"
+            required
+            pattern="[ -~]+"
+            autocomplete="off"
+            autofocus
+          />
+        </label>
+        <button type="submit" class="primary">
+          Sign in
+        </button>
+        {hasToken() && (
+          <button type="button" onClick={() => setToken()}>
+            Sign out
+          </button>
+        )}
+      </form>
+    </main>
+  );
+}
