@@ -63,7 +63,8 @@ function install(wanted) {
 
   console.error(`Installing ${scope === "all" ? "all packages" : "the service"} with npm ...`);
   writeFileSync(STAMP, UNFINISHED);
-  const { status, error } = runNpm(["install", "--no-save", ...SCOPES[scope]]);
+  // Under `npm pack --dry-run`, the install would inherit that option.
+  const { status, error } = runNpm(["install", "--no-save", "--dry-run=false", ...SCOPES[scope]]);
   if (status === 0) {
     writeFileSync(STAMP, stampOf(scope));
     return true;
