@@ -335,6 +335,11 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
 
     assert.deepEqual(await callFourTimes(page, url), ["200", "200", "200", "429 with a wait"]);
 
+    for (const header of ["Authorization", "Cookie", "X-Api-Key"]) {
+      const { status } = await fetch(url, { method: "OPTIONS", headers: { [header]: "a=b" } });
+      assert.equal(status, 429, `OPTIONS with ${header} counts against the caller`);
+    }
+
     // The four preflights have left one of the five units.
     const sendOptions = async () => (await fetch(url, { method: "OPTIONS" })).status;
     assert.deepEqual([await sendOptions(), await sendOptions()], [200, 429]);
