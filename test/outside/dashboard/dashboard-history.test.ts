@@ -162,14 +162,15 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   );
   await see(page, "Policy hash");
   await see(page.locator(".brand"), /^Deployment: \w{8}$/);
-  // Record the points that uPlot draws on its canvas.
-  await page.evaluate(`import("uplot").then(({ default: { paths } }) => {
-    const stepped = paths.stepped({ align: 1 });
-    paths.stepped = () => (plot, ...rest) => ((window.drawn = plot.data), stepped(plot, ...rest));
+  // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
+  await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
+    set(value) {
+      window.plot = Object.defineProperty(this, "posToVal", { value, writable: true });
+    },
   })`);
   await visit(page, "");
   await eventually(async () => {
-    const [times, allowed] = await page.evaluate<number[][]>("window.drawn ?? []");
+    const [times, allowed] = await page.evaluate<number[][]>("window.plot?.data ?? []");
     assert.deepEqual(allowed, Array(17).fill(1));
     assert.equal(times![0]! * 1_000, Date.parse(at("09:00")));
     assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
