@@ -1,10 +1,10 @@
-import type { TestContext } from "node:test";
+import type { TestContext } from "vitest";
 
 /** Lets this process count as a dev server, which applies edits to a singleton, until the test ends. */
 export function asDevServer(t: TestContext): void {
   const before = process.env.NODE_ENV ?? "";
   process.env.NODE_ENV = "development";
-  t.after(() => {
+  t.onTestFinished(() => {
     process.env.NODE_ENV = before;
   });
 }

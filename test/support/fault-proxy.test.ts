@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
-import { after, before, describe, test } from "node:test";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer } from "../../packages/tidegate/test/support/manual-timer.ts";
 import { eventually } from "./eventually.ts";
@@ -47,13 +47,13 @@ describe("a fault proxy", () => {
   const timer = createManualTimer(clock);
   let asked = "";
   let proxy: FaultProxy;
-  before(async () => {
+  beforeAll(async () => {
     echo.listen(0, "127.0.0.1");
     await once(echo, "listening");
     const { port } = echo.address() as { port: number };
     proxy = await startFaultProxy({ target: port, timer, heard: (piece) => (asked += piece) });
   });
-  after(async () => {
+  afterAll(async () => {
     await proxy.stop();
     echo.close();
   });

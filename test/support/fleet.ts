@@ -3,8 +3,8 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { after, before } from "node:test";
 import { fileURLToPath } from "node:url";
+import { afterAll, beforeAll } from "vitest";
 import { type RedisCluster, type RedisServer, startRedis } from "./redis-server.ts";
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
@@ -69,12 +69,12 @@ export async function insist<T>(
 export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }) => void): void {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
+  beforeAll(async () => {
     redis = await startRedis();
     fleet = await startFleet(redis);
     receive({ redis, fleet });
   });
-  after(async () => {
+  afterAll(async () => {
     await fleet.stop();
     await redis.stop();
   });

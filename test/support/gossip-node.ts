@@ -1,7 +1,6 @@
 // HTTP transports on free ports of the loopback, for tests. Each records its messages and losses.
 
 import { readFileSync } from "node:fs";
-import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import {
   type HttpTransport,
@@ -9,6 +8,7 @@ import {
   httpTransport,
   type PeerTls,
 } from "tidegate/gossip";
+import type { TestContext } from "vitest";
 import { freePort } from "./free-port.ts";
 
 /** Returns the path of a file in test/fixtures/tls. */
@@ -61,7 +61,7 @@ const clusters = new WeakMap<object, { members: string[]; unused: string[] }>();
 
 /** Starts a node, and closes it after the test. By default, the first five nodes of a test list each other. */
 export async function startNode(
-  context: Pick<TestContext, "after">,
+  context: Pick<TestContext, "onTestFinished">,
   { maxBytes = 262_144, shut = false, ...options }: TestNodeOptions = {},
 ): Promise<TestNode> {
   const received: string[] = [];
@@ -84,7 +84,7 @@ export async function startNode(
       },
     },
   });
-  context.after(() => transport.close());
+  context.onTestFinished(() => transport.close());
   const open = () => {
     void transport.open((message) => received.push(Buffer.from(message).toString()), maxBytes);
   };

@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { manualClock } from "tidegate";
+import { test, vi } from "vitest";
 import { Timeout } from "../../packages/tidegate/src/coordination/central/timeout.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { extendTimeouts } from "./patient.ts";
 
 test("an extended timeout of 1 s lasts 30 s", (t) => {
   let totalMs = 0;
-  t.mock.method(systemTimer, "after", (delayMs: number, work: () => void) => {
+  vi.spyOn(systemTimer, "after").mockImplementation((delayMs: number, work: () => void) => {
     totalMs += delayMs;
     work();
     return () => {};
   });
-  t.after(extendTimeouts());
+  t.onTestFinished(extendTimeouts());
   const turns: (() => void)[] = [];
   const scheduler = { afterTick: (work: () => void) => void turns.push(work) };
   const timing = {

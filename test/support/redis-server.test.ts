@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { startRedis } from "./redis-server.ts";
 
 test("a missing redis-server is reported at once, with the remedy", async () => {

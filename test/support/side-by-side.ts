@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Limit, type Limiter, type PolicyOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
 import { ROOT } from "../tidy/repository-files.ts";
 import { codeBlocks } from "./code-blocks.ts";
 import { Terminal } from "./terminal.ts";
@@ -46,18 +46,21 @@ export function importWrapper(page: string) {
 /** Installs packages that the repository lacks. Returns their `require`. */
 export function usePackages(...pins: string[]): NodeJS.Require {
   const terminal = new Terminal();
-  before(() => terminal.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`));
-  after(() => terminal.stop());
+  beforeAll(() => terminal.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`));
+  afterAll(() => terminal.stop());
   return createRequire(join(terminal.directory, "package.json"));
 }
 
 /** Stops `Date` and the timers at START_MS. Returns a function that moves them, a millisecond at a time. */
 export function fakeTime(t: TestContext): (ms: number) => Promise<void> {
-  t.mock.timers.enable({ apis: ["Date", "setTimeout", "setInterval"], now: START_MS });
+  vi.useFakeTimers({
+    toFake: ["Date", "setTimeout", "clearTimeout", "setInterval", "clearInterval"],
+    now: START_MS,
+  });
   return async (ms) => {
     for (let passed = 0; passed <= ms; passed += 1) {
       await new Promise((resolve) => setImmediate(resolve));
-      if (passed < ms) t.mock.timers.tick(1);
+      if (passed < ms) vi.advanceTimersByTime(1);
     }
   };
 }
@@ -69,8 +72,8 @@ export function elapsed(ms: number): Promise<void> {
 
 /** Stops only `Date`, for tests with real connections. Returns a function that moves it. */
 export function fakeDate(t: TestContext): (ms: number) => void {
-  t.mock.timers.enable({ apis: ["Date"], now: START_MS });
-  return (ms) => t.mock.timers.tick(ms);
+  vi.useFakeTimers({ toFake: ["Date"], now: START_MS });
+  return (ms) => vi.advanceTimersByTime(ms);
 }
 
 /** Creates a limiter in memory with the policy "api", whose clock reads `Date`. */
@@ -87,7 +90,7 @@ export function sharedLimiterOf(t: TestContext, url: string, api: PolicyOptions)
     policies,
     telemetry: { onWarning() {} },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   return limiter;
 }
 

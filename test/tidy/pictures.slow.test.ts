@@ -1,8 +1,7 @@
 // docs/algorithms.md shows a picture of each algorithm. generated-files.test.ts checks that they are up to date.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { algorithmPictures } from "../../docs/pictures/generator/algorithm-pictures.ts";
 import { allFiles, read } from "./repository-files.ts";
 
@@ -24,6 +23,6 @@ for (const [file, svg] of drawn) {
   });
 }
 
-test("drawing is deterministic", { skip: onlyLong }, async () => {
+test("drawing is deterministic", { tags: "long" }, async () => {
   assert.deepEqual(await algorithmPictures(), drawn);
 });

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { test } from "node:test";
 import { WORKSPACES } from "tidegate-test-support/packed";
+import { test } from "vitest";
 import { commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems, type Manifest } from "./entry-points.ts";
 import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";

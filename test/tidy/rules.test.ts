@@ -1,7 +1,7 @@
 // Every rule reports the forbidden and accepts the allowed, so none is vacuous.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { describe, test } from "vitest";
 import { anchorsOf, commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems } from "./entry-points.ts";
 import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";

@@ -1,7 +1,7 @@
 // A test in a package stands at the path of its subject, so that a reader of a source file finds its tests.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { allFiles } from "./repository-files.ts";
 
 /** Returns each test/x.test.ts and test/x.aspect.test.ts of a package that has neither src/x.ts nor a folder src/x. */

@@ -1,7 +1,6 @@
 // The client while the service answers.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   burst,
   calendarWindow,
@@ -19,6 +18,7 @@ import { unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { test, vi } from "vitest";
 import { PERMISSIONS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
@@ -144,7 +144,7 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
 }
 
 test("the calls of a tick share a request, and a wrong one fails alone", async (t) => {
-  const spy = t.mock.fn(fetch);
+  const spy = vi.fn(fetch);
   const client = connect(t, { url: (await serve(t)).url, fetch: spy });
   const all = await Promise.allSettled([
     client.check(API),
@@ -155,10 +155,10 @@ test("the calls of a tick share a request, and a wrong one fails alone", async (
     all.map(({ status }) => status),
     ["fulfilled", "rejected", "fulfilled"],
   );
-  assert.equal(spy.mock.callCount(), 1);
+  assert.equal(spy.mock.calls.length, 1);
   const many = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
   assert.equal(many.filter(({ allowed }) => allowed).length, 3);
-  assert.equal(spy.mock.callCount(), 4);
+  assert.equal(spy.mock.calls.length, 4);
 });
 
 test("a call that is too large is rejected, and not allowed by the fallback", async (t) => {
@@ -228,11 +228,11 @@ test("trap 20: each call of a batch needs its own permission", async (t) => {
 });
 
 test("close() waits for the calls in flight, and telemetry receives their decisions", async (t) => {
-  const decided = t.mock.fn();
+  const decided = vi.fn();
   const client = connect(t, { url: (await serve(t)).url, telemetry: { onDecision: decided } });
   const [decision] = await Promise.all([client.check({ ...API, cost: 2 }), client.close()]);
   assert.equal(decision.source, "local");
-  assert.deepEqual(decided.mock.calls[0]!.arguments, [decision, 2]);
+  assert.deepEqual(decided.mock.calls[0]!, [decision, 2]);
 });
 
 test("trap 11: the client rejects wrong options and calls that it cannot make", async () => {
@@ -285,7 +285,7 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
       timeout: "1m",
       telemetry: { onWarning() {} },
     });
-    t.after(() => client.close());
+    t.onTestFinished(() => client.close());
     return client;
   };
   const other = open();

@@ -6,11 +6,11 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
-import { test } from "node:test";
 import type { Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import { test, vi } from "vitest";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import {
   AI,
@@ -200,7 +200,7 @@ test("a call that was not carried out goes to the next endpoint", async (t) => {
 test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   const { url, port } = await serve(t);
   const proxy = await startFaultProxy({ target: port });
-  t.after(() => proxy.stop());
+  t.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "cut" });
   const client = connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
   assert.equal(await decide(client), "fail-open allows");
@@ -210,7 +210,7 @@ test("trap 4: a call whose answer was lost is not sent again", async (t) => {
 test("after a lost answer, the next endpoint still denies blocked and exhausted keys", async (t) => {
   const { url, port } = await serve(t);
   const proxy = await startFaultProxy({ target: port });
-  t.after(() => proxy.stop());
+  t.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "cut" });
   // The circuit of a new client opens with its first failure.
   const client = () => connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
@@ -305,7 +305,7 @@ test("the permit of an aborted call is released", async (t) => {
 test("trap 24: a wrong token causes an error and a warning at the first call", async (t) => {
   const { url } = await serve(t, { access: { callers: {} } });
   const client = createClient({ url, token: "revoked", timeout: "1m" });
-  t.after(() => client.close());
+  t.onTestFinished(() => client.close());
   const rejected = assert.rejects(client.check(API), { code: "INVALID_REQUEST", field: "token" });
   const [[warning]] = await Promise.all([once(process, "warning"), rejected]);
   assert.match(
@@ -315,14 +315,14 @@ test("trap 24: a wrong token causes an error and a warning at the first call", a
 });
 
 test("each endpoint has its own warning, so the loss of the last one is reported", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => {});
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const client = createClient({
     url: [`unix:${socketPath()}`, `unix:${socketPath()}`],
     timeout: "1m",
   });
-  t.after(() => client.close());
+  t.onTestFinished(() => client.close());
   await client.check(API);
-  assert.equal(warn.mock.callCount(), 2);
+  assert.equal(warn.mock.calls.length, 2);
 });
 
 test("any failure to connect sends the call to the next endpoint", async (t) => {
@@ -352,7 +352,7 @@ test("an untrusted certificate sends the call to the next endpoint", async (t) =
   const server = createServer({ key: pem("key"), cert: pem("certificate") }, () =>
     assert.fail("the call was sent"),
   );
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`, (await serve(t)).url];
   for (const options of [{ url }, { url, fetch }])

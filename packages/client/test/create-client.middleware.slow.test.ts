@@ -1,11 +1,11 @@
 // The middleware contract, with the HTTP port of the service and a new client between Express and each limiter.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { CallQueue, systemTimer, unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
+import { afterAll, test, vi } from "vitest";
 import { ALL_PERMISSIONS, startFrontends } from "../../server/test/frontend-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
 import { EXPRESS } from "../../tidegate/test/middleware/express-adapter.ts";
@@ -14,7 +14,7 @@ import { connect, serve, socketPath, upTo } from "./support.ts";
 
 const clients = new Map<Limiter, Limiter>();
 const stops: (() => unknown)[] = [];
-after(async () => {
+afterAll(async () => {
   for (const client of clients.values()) await client.close();
   for (const stop of stops) await stop();
 });
@@ -62,19 +62,19 @@ test("the first request of a key waits in the queue of its override", async (t) 
     { store: unwrapStore(memoryStore({ clock: manualClock() })) },
   );
   await request(connect(t, { url }));
-  const timers = t.mock.method(systemTimer, "after");
+  const timers = vi.spyOn(systemTimer, "after");
   assert.equal((await request(connect(t, { url }))).status, 200);
-  assert.equal(timers.mock.calls.filter((call) => call.arguments[0] === 37).length, 1);
+  assert.equal(timers.mock.calls.filter((call) => call[0] === 37).length, 1);
 });
 
 test("a request queues for half a second in the client, but the release of its permit for longer", async (t) => {
   const limiter = connect(t, { url: (await serve(t)).url });
-  const add = t.mock.method(CallQueue.prototype, "add");
+  const add = vi.spyOn(CallQueue.prototype, "add");
   await request(limiter);
   await request(limiter, "jobs");
   await limiter.close();
   assert.deepEqual(
-    add.mock.calls.map((call) => call.arguments[4]),
+    add.mock.calls.map((call) => call[4]),
     [500, 500, undefined],
   );
 });

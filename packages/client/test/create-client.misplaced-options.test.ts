@@ -1,9 +1,9 @@
 // check, reserve and schedule reject a misspelt or misplaced option, in the library and in the client.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { createClient } from "tidegate-client";
+import { test } from "vitest";
 
 const request = { policy: "api", key: "a" };
 const work = () => assert.fail("the work ran");
@@ -94,7 +94,7 @@ const LIMITERS: Record<string, () => Limiter> = {
 for (const [name, create] of Object.entries(LIMITERS)) {
   test(`the ${name} rejects a misspelt or misplaced option`, async (t) => {
     const limiter = create();
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     for (const [call, message] of MISTAKES)
       await assert.rejects(call(limiter), { code: "INVALID_REQUEST", message });
   });

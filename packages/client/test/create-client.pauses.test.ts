@@ -2,15 +2,15 @@
 // Needs its own process: it replaces the system timer and the next connection.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { systemTimer } from "tidegate/internal";
+import { test, vi } from "vitest";
 import { missFirstAddress } from "../../../test/behaviour/store-faults/busy-start.ts";
 import { API, connect, decide, serve } from "./support.ts";
 
 test("a pause of the process during a call is no outage of the service", async (t) => {
   const { url } = await serve(t);
   const timers = new Set<() => void>();
-  t.mock.method(systemTimer, "after", (_delayMs: number, work: () => void) => {
+  vi.spyOn(systemTimer, "after").mockImplementation((_delayMs: number, work: () => void) => {
     timers.add(work);
     return () => timers.delete(work);
   });
@@ -23,7 +23,7 @@ test("a pause of the process during a call is no outage of the service", async (
   }
   const client = connect(t, { url, fetch: fetchAfterPause });
   const decisions = [await decide(client), await decide(client)];
-  t.mock.restoreAll();
+  vi.restoreAllMocks();
   assert.deepEqual(decisions, ["local allows", "local allows"]);
 });
 

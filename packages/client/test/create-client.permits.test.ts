@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { createServer, request } from "node:http";
-import { test } from "node:test";
 import { concurrency } from "tidegate";
+import { test } from "vitest";
 import { listen } from "../../tidegate/test/middleware/adapter.ts";
 import { connect, serve } from "./support.ts";
 
@@ -23,7 +23,7 @@ test("extends and settles at the endpoint that granted the permit", async (t) =>
       req.pipe(request(first.url + req.url, { method, headers }, (answer) => answer.pipe(res)));
     }),
   );
-  t.after(proxy.close);
+  t.onTestFinished(proxy.close);
   const client = connect(t, { url: [proxy.url, second.url] });
   await client.ping();
   rejects = true;

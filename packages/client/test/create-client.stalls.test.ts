@@ -2,9 +2,9 @@
 // Needs its own process: it replaces the system timer.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { systemTimer } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
+import { type TestContext, test, vi } from "vitest";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import { connect, decide, serve } from "./support.ts";
 
@@ -14,7 +14,7 @@ const WINDOW = 500;
 async function startBatch(t: TestContext, hasStandby = false) {
   const { url } = await serve(t);
   const timers = createManualTimers();
-  t.mock.method(systemTimer, "after", timers.after);
+  vi.spyOn(systemTimer, "after").mockImplementation(timers.after);
   let stall: PromiseWithResolvers<void> | undefined;
   let state: string | undefined;
   const client = connect(t, {

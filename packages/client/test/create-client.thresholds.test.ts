@@ -1,8 +1,8 @@
 // A crossing on its way out of the service: over HTTP and gRPC, in the client, and in the log.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Crossing, fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { API, connect, serve } from "./support.ts";
 
 test("each frontend reports a crossing, and the service logs it once", async (t) => {

@@ -1,7 +1,7 @@
 // Trap 48: the clients of a service take turns in schedule.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { connect, JOB, serve } from "./support.ts";
 
 test("a client yields a free permit to the older waiter of another one", async (t) => {

@@ -1,10 +1,10 @@
 // A client without `localFallback`: it has no limiter, and decides by the descriptions of the catalog.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import type { CheckRequest, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { Rolldown } from "tsdown";
+import { type TestContext, test } from "vitest";
 import { ALL_PERMISSIONS } from "../../server/test/frontend-support.ts";
 import { AI, API, connect, POLICIES, serve, upTo } from "./support.ts";
 
@@ -19,7 +19,7 @@ async function connectBoth(t: TestContext) {
   const warnings: Warning[] = [];
   const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
   const small = createClient({ url, timeout: "1m", fetch: send, telemetry });
-  t.after(() => small.close());
+  t.onTestFinished(() => small.close());
   const full = connect(t, { url, fetch: send });
   await Promise.all([small.ping(), full.ping()]);
   return { small, full, network, warnings };

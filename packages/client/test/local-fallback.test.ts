@@ -1,9 +1,9 @@
 // The fallbacks "local" and "share" in a client.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { Warning } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import {
   API,
   connect,

@@ -1,5 +1,4 @@
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import {
   type CheckRequest,
   concurrency,
@@ -9,6 +8,7 @@ import {
 } from "tidegate";
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";
@@ -62,7 +62,7 @@ export function connect(t: TestContext, options: ClientOptions): Limiter {
     localFallback,
     ...options,
   });
-  t.after(() => client.close());
+  t.onTestFinished(() => client.close());
   return client;
 }
 

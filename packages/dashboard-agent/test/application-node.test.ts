@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { calendarWindow, createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
@@ -11,6 +10,7 @@ import { systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, test, vi } from "vitest";
 import { WatchedRedis } from "../src/watched-redis.ts";
 
 const limits = [tokenBucket({ capacity: 5, refill: "1/d" })];
@@ -19,18 +19,18 @@ const policies = { api: { limits }, jobs: { limits, coordination: "local" } } as
 describe("a process", { skip: withoutRedis }, () => {
   test("keeps its own hooks, and repeats both heartbeats after ten seconds", async (t) => {
     const redis = await startRedis();
-    const onDecision = t.mock.fn();
+    const onDecision = vi.fn();
     const limiter = createLimiter({
       policies,
       store: redisStore({ url: redis.url }),
       telemetry: { onDecision },
     });
-    t.after(() => limiter.close().then(redis.stop));
+    t.onTestFinished(() => limiter.close().then(redis.stop));
     let nowMs = 0;
-    t.mock.method(systemTimers, "now", () => nowMs);
+    vi.spyOn(systemTimers, "now").mockImplementation(() => nowMs);
     await joinDashboard(limiter);
     await limiter.check({ policy: "jobs", key: "ada" });
-    assert.equal(onDecision.mock.callCount(), 1);
+    assert.equal(onDecision.mock.calls.length, 1);
     const keys = ["tidegate:{admin}:heartbeats", "tidegate:{admin}:nodes"];
     for (nowMs of [0, 10_000]) {
       await eventually(async () => assert.equal(await redis.client.exists(keys), 2));
@@ -41,7 +41,7 @@ describe("a process", { skip: withoutRedis }, () => {
   test("applies each kind of edit that its code makes after it has joined", async (t) => {
     const redis = await startRedis();
     const limiter: Limiter = createLimiter({ policies, store: redisStore({ url: redis.url }) });
-    t.after(() => limiter.close().then(redis.stop));
+    t.onTestFinished(() => limiter.close().then(redis.stop));
     await joinDashboard(limiter);
     const request = { policy: "paid", key: "ada" };
     const yearly = (limit: number) => ({ limits: [calendarWindow({ limit, per: "year" })] });
@@ -61,7 +61,7 @@ describe("a process", { skip: withoutRedis }, () => {
 
   test("that simply ends records its denials and leaves, without a signal handler", async (t) => {
     const { url, client, stop } = await startRedis();
-    t.after(stop);
+    t.onTestFinished(stop);
     const script = `import { createLimiter } from "tidegate";
       import { redisStore } from "tidegate/redis";
       import { joinDashboard } from "tidegate-dashboard-agent";

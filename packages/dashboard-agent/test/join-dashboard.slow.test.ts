@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createRequire } from "node:module";
-import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { compileFunction } from "node:vm";
 import { Redis } from "ioredis";
@@ -20,8 +19,8 @@ import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { Rolldown } from "tsdown";
+import { describe, type TestContext, test } from "vitest";
 import { startNode } from "../../server/test/frontends/admin/support.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
@@ -40,9 +39,9 @@ const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =
 async function setUp(t: TestContext) {
   const redis = await startRedis();
   const limiters: Limiter[] = [];
-  t.after(() => Promise.all(limiters.map((limiter) => limiter.close())));
+  t.onTestFinished(() => Promise.all(limiters.map((limiter) => limiter.close())));
   const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await admin.service.storeAnswers()));
   const warnings: string[] = [];
   const create = (
@@ -133,7 +132,7 @@ describe("changes of an operator", together, () => {
   });
 
   test("without a dashboard, an application records that Redis has lost its data", {
-    skip: onlyLong,
+    tags: "long",
   }, async (t) => {
     const { warnings, join, admin, redis } = await setUp(t);
     await admin.service.drain();
@@ -146,7 +145,7 @@ describe("changes of an operator", together, () => {
     await redis.stop();
     await assert.rejects(limiter.ping());
     const empty = await startRedis({ port: redis.port });
-    t.after(() => empty.stop());
+    t.onTestFinished(() => empty.stop());
     // If a busy machine makes one inspection time out, the next comes a minute later.
     await eventually(async () => {
       await limiter.ping();
@@ -329,7 +328,7 @@ describe("other clients and copies", together, () => {
     test(`${name} publishes, obeys, and records a request once`, async (t) => {
       const { join, set, redis, history } = await setUp(t);
       const client = new Redis(redis.url, { stringNumbers: true });
-      t.after(() => client.disconnect());
+      t.onTestFinished(() => client.disconnect());
       await set("eve", { blocked: true });
       const limiter = await join({}, storeOf(client));
       await reaches(limiter, "eve", 0);

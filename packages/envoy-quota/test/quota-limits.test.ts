@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { readPolicy } from "tidegate/internal/options";
 import { quotaLimits } from "tidegate-envoy-quota";
+import { test } from "vitest";
 
 const bucket = tokenBucket({ capacity: 10, refill: "100/s" });
 

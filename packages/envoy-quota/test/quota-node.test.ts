@@ -1,7 +1,6 @@
 // The rule "take, then give", step by step, with a limit of 100/s.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type Assignment,
   type ClaimLog,
@@ -11,6 +10,7 @@ import {
   type Usage,
 } from "tidegate-envoy-quota";
 import { createLoop, VirtualTime } from "tidegate-simulator";
+import { test } from "vitest";
 
 function createWorld() {
   const time = new VirtualTime(0);

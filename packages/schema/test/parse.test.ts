@@ -1,9 +1,9 @@
 // The building blocks: all problems as data, and the valid part of a value.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { describeProblem } from "tidegate/internal/options";
 import * as v from "valibot";
+import { test } from "vitest";
 import {
   duration,
   list,

@@ -1,7 +1,7 @@
 // YAML as plain data with positions. The tests of the service's configuration cover syntax errors and hostile files.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { formatProblem, named, optional, parse, section, text, whole } from "../src/index.ts";
 import { YamlFile } from "../src/yaml.ts";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { type TestContext, test } from "vitest";
 import { inSlices, systemTimers } from "../../control/src/base/timers.ts";
 import { hashToken } from "../src/access/token.ts";
 import { followFile } from "../src/cli/serve/follow-file.ts";
@@ -125,7 +125,7 @@ for (const end of ["the file has settled", "SIGHUP"]) {
         timers.advance(stepMs);
         return service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
       });
-    context.after(follower.stop);
+    context.onTestFinished(follower.stop);
     const headers = { "x-forwarded-for": "192.0.2.1" };
     const askForwardAuth = async () =>
       (await http("GET", "/forward-auth/web", undefined, { headers })).status;

@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { start } from "./cli/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { createHttpClient } from "./service-support.ts";
@@ -22,7 +21,7 @@ async function serve(context: TestContext, directory: string) {
     TIDEGATE_ADMIN_PORT: "0",
   };
   const running = start(["serve"], { directory, environment });
-  context.after(() => running.child.kill("SIGKILL"));
+  context.onTestFinished(() => running.child.kill("SIGKILL"));
   const { addresses } = await eventually(() =>
     JSON.parse(/.*"started".*/.exec(running.stderr())![0]),
   );
@@ -84,7 +83,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
 });
 
 test("changes survive a kill, and are reported if they hide or no longer fit the file", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");

@@ -1,7 +1,7 @@
 // The sections `access` and `tls`.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { hashToken } from "../src/access/token.ts";
 import { runHere } from "./cli/support.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";

@@ -2,7 +2,7 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { load, POLICIES, rejected } from "./config/support.ts";
 
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";

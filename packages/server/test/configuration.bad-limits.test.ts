@@ -1,7 +1,7 @@
 // Every way in which a limit can be wrong, with the exact message and the position that it names.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { load, rejected } from "./config/support.ts";
 
 const DURATION = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';

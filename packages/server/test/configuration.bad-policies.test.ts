@@ -1,7 +1,7 @@
 // Every way in which a policy can be wrong beside its limits, with the exact message and the position that it names.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { load, rejected } from "./config/support.ts";
 
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";

@@ -1,7 +1,7 @@
 // Valid settings that exclude each other: coordinations and stores, credit options, ports, the default policy.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import type { Environment } from "../src/config/environment.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 

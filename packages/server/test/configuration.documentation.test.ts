@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
+import { test } from "vitest";
 import { EXAMPLE_POLICIES, loadConfiguration, VARIABLES } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES } from "./config/support.ts";
 

@@ -1,7 +1,7 @@
 // The demands of the frontends on the policies of the file.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { problemsOf } from "./config/support.ts";
 
 test("each forward auth endpoint and rule with an unsuitable policy is reported", async () => {

@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { truncateSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { loadConfiguration } from "../src/configuration.ts";
 import { inDirectory, POLICIES, problemsOf, rejected } from "./config/support.ts";
 
@@ -62,7 +61,7 @@ test("an alias to its own parent is rejected", async () => {
   assert.match(problems.join("\n"), /^f.yaml:2:3: the file must have at most 72 levels/);
 });
 
-test("a hundred thousand keys are rejected quickly", { skip: onlyLong }, async () => {
+test("a hundred thousand keys are rejected quickly", { tags: "long" }, async () => {
   const text = Array.from({ length: 100_000 }, (_, index) => `k${index}: 1`).join("\n");
   assert.equal((await problemsOf(text)).length, 100_001);
 });
@@ -75,7 +74,7 @@ const manyOverrides = (write: (index: number) => string) => {
 };
 
 test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const right = [
     manyOverrides((index) => `{ key: "user:${index}", limits: [*l], until: 2027-01-01T00:00:00Z }`),

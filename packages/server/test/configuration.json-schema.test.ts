@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Ajv } from "ajv";
 import { parse as parseWith } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
+import { test } from "vitest";
 import { parse } from "yaml";
 import { allFiles, read } from "../../../test/tidy/repository-files.ts";
 import { configurationSchema } from "../src/configuration.ts";

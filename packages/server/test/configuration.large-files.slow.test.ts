@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { MessageChannel } from "node:worker_threads";
 import { eventually } from "tidegate-test-support/eventually";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { inSlices, systemTimers } from "../../control/src/base/timers.ts";
 import { receivePieces, sendPieces } from "../src/base/pieces.ts";
 import { followFile } from "../src/cli/serve/follow-file.ts";
@@ -119,7 +119,7 @@ test("files that have not changed since their load are not loaded again", async 
 
 test("an edited CSV file applies while the service runs, and a wrong one does not", async (context) => {
   const { source, service, http, log } = await serveFiles(context, withRows("key,plan\nann,pro"));
-  context.after(followFile(source, systemTimers, service.reload).stop);
+  context.onTestFinished(followFile(source, systemTimers, service.reload).stop);
   const assertLimit = async (limit: number) => {
     const response = await http("POST", "/v1/check", { policy: "api", key: "ann", cost: 0 });
     assert.partialDeepStrictEqual(response.json, { limit });

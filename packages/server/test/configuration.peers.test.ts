@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
+import { test } from "vitest";
 import { numbersOf } from "../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../src/config/environment.ts";
 import { readPemFiles } from "../src/config/pem-files.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { test } from "vitest";
 import { numbersOf } from "../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../src/config/environment.ts";
 import type { Configuration } from "../src/configuration.ts";

@@ -1,7 +1,6 @@
 // Whatever is written, loading answers: with problems that have a position, or with a configuration that starts.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   burst,
   calendarWindow,
@@ -16,8 +15,9 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { stringify } from "yaml";
 import { accepted, load, problemsOf } from "./config/support.ts";
 
@@ -214,7 +214,7 @@ const document = fc.record(
 );
 
 test("accepted policies create a limiter; rejected ones have a reason", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   let acceptances = 0;
   await fc.assert(

@@ -1,9 +1,9 @@
 // No password leaves through a message, however broken the address it stands in.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { redactText, redactUrl } from "tidegate/internal/options";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { VARIABLES } from "../src/configuration.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { test } from "vitest";
 import type { Environment } from "../src/config/environment.ts";
 import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";

@@ -1,7 +1,7 @@
 // Settings and changes that are valid, and would do nothing.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { findMisfit } from "../../control/src/changes/policy-rules.ts";
 import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
 import { createPolicyRules } from "../src/frontends/frontends.ts";

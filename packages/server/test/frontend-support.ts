@@ -1,7 +1,7 @@
 // The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
 
-import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
+import type { TestContext } from "vitest";
 import { systemTimers } from "../../control/src/base/timers.ts";
 import type { PolicySet } from "../../control/src/changes/live-policies.ts";
 import { Access } from "../src/access/access.ts";
@@ -149,14 +149,14 @@ export async function countTimed(metrics: MetricRegistry, transport: string) {
 
 /** Creates the parts that frontends need, over a fake limiter. */
 export function createFrontendContext(
-  context: Pick<TestContext, "after">,
+  context: Pick<TestContext, "onTestFinished">,
   overrides: Partial<FrontendContext> = {},
   inForce: PolicySet = { policies: {} },
 ) {
   const limiter = createFakeLimiter();
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(overrides.timers ?? systemTimers);
-  context.after(budget.stop);
+  context.onTestFinished(budget.stop);
   const around = {
     budget,
     timers: systemTimers,
@@ -204,7 +204,7 @@ export async function startFrontends(
   const httpServer = await startHttpServer(options, free);
   const grpcServer = await startGrpcServer(options, free);
   const grpc = createGrpcClient(grpcServer.address!.port);
-  context.after(async () => {
+  context.onTestFinished(async () => {
     grpc.close();
     await Promise.all([httpServer.drain!(0), grpcServer.drain!(0)]);
   });

@@ -3,13 +3,13 @@
 
 import { type ClientRequestArgs, request as httpRequest } from "node:http";
 import { createRequire } from "node:module";
-import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
 import type { Policy } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
+import type { TestContext } from "vitest";
 import type { Logger } from "../../control/src/base/logger.ts";
 import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 import { type Configuration, createConfiguration } from "../src/configuration.ts";
@@ -63,7 +63,7 @@ export const TEST_CONFIGURATION = await createConfiguration({
 
 /** Starts a service on free ports, and drains it after the test. */
 export async function startTestService(
-  context: Pick<TestContext, "after">,
+  context: Pick<TestContext, "onTestFinished">,
   overrides: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ): Promise<{ service: Service; log: LogLines; http: HttpClient; grpc: GrpcClient }> {
@@ -71,7 +71,7 @@ export async function startTestService(
   const configuration = { ...TEST_CONFIGURATION, ...overrides };
   const service = await startService(configuration, { logger: log, ...ports });
   const grpc = createGrpcClient(service.addresses.grpc.port);
-  context.after(async () => {
+  context.onTestFinished(async () => {
     grpc.close();
     await service.drain();
   });

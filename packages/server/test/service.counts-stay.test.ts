@@ -1,11 +1,11 @@
 // Promise 8 through the frontends and the command line: neither a peek nor an override and its undo hands out units.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { unwrapStore } from "tidegate/internal";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";
 import { descriptor, serveFiles } from "./frontends/envoy/support.ts";
@@ -52,7 +52,7 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
 });
 
 test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   const cell = { ...policies.cell, timeout: "1s" };
   const { open, http, service } = await startResp(context, {
@@ -60,7 +60,7 @@ test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, asyn
     policies: { cell },
     resp: { throttlePolicy: "cell" },
   });
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   await service.ready();
   const send = open();
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");

@@ -2,12 +2,12 @@
 // and the debts of services that stop or are killed.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
 import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import { eventually } from "tidegate-test-support/eventually";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, beforeEach, describe, type TestContext, test } from "vitest";
 import { adminOf } from "./frontends/admin/support.ts";
 import { createGrpcClient, createHttpClient } from "./service-support.ts";
 import { readSeries } from "./telemetry/read-series.ts";
@@ -31,7 +31,7 @@ async function start(context: TestContext, redis: RedisServer) {
   const service = await startTidegate(`store: ${redis.url}\n${FILE}`);
   const http = createHttpClient(service.httpPort);
   const grpc = createGrpcClient(service.grpcPort);
-  context.after(async () => {
+  context.onTestFinished(async () => {
     grpc.close();
     await service.stop();
   });
@@ -70,10 +70,10 @@ async function scriptCalls({ client }: RedisServer): Promise<number> {
 
 describe("services with credit", { skip: withoutRedis }, () => {
   let redis: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     redis = await startRedis();
   });
-  after(() => redis.stop());
+  afterAll(() => redis.stop());
   beforeEach(() => redis.client.flushall());
 
   test("three services keep the bound and call Redis rarely, although one is killed", async (context) => {
@@ -107,12 +107,12 @@ describe("services with credit", { skip: withoutRedis }, () => {
       const passed = countAllowed(name);
       const bound = Math.ceil(limit * (1 + DEFAULT_OVERSHOOT));
       const result = `${name}: ${passed} allowed, limit ${Math.ceil(limit)}, bound ${bound}`;
-      context.diagnostic(result);
+      context.annotate(result);
       assert.ok(passed >= limit && passed <= bound, result);
     }
     const calls = (await scriptCalls(redis)) - callsBefore;
     const result = `${decisions.length} requests, ${onCredit()} on credit, ${calls} calls to Redis`;
-    context.diagnostic(result);
+    context.annotate(result);
     assert.ok(onCredit() > 0 && calls <= 0.05 * decisions.length, result);
   });
 

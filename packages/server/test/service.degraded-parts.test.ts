@@ -1,9 +1,9 @@
 // A request for several policies shows as degraded if one of them is.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { freePort } from "tidegate-test-support/free-port";
+import { test } from "vitest";
 import { createHttpClient, POLICIES, startTestService } from "./service-support.ts";
 
 test("a local policy beside a central one on a dead Redis is fail-open, and the metric counts it", async (context) => {

@@ -1,9 +1,9 @@
 // A service started from a file, tested through HTTP, gRPC and its metrics: behaviour that only the whole service has.
 
 import assert from "node:assert/strict";
-import { after, before, describe, type TestContext, test } from "node:test";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 import { accepted, load } from "./config/support.ts";
 import {
   createHttpClient,
@@ -12,7 +12,7 @@ import {
   withDefaults,
 } from "./service-support.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 const FILE = `
 defaultPolicy: api
@@ -76,10 +76,10 @@ for (const source of ["local", "store"] as const) {
   const inRedis = source === "store";
   describe(inRedis ? "in Redis" : "in memory", { skip: inRedis && withoutRedis }, () => {
     let redis: RedisServer | undefined;
-    before(async () => {
+    beforeAll(async () => {
       if (inRedis) redis = await startRedis();
     });
-    after(() => redis?.stop());
+    afterAll(() => redis?.stop());
     const start = async (context: TestContext) => {
       await redis?.client.flushall();
       return startFromFile(context, redis?.url ?? "memory");

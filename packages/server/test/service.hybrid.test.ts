@@ -1,13 +1,13 @@
 // The calls and commands that need exact counts, in a service with a plain "hybrid".
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { type Change, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, type TestContext, test } from "vitest";
 import { runHere } from "./cli/support.ts";
 import { accepted, load, problemsOf } from "./config/support.ts";
 import { startNode } from "./frontends/admin/support.ts";
@@ -34,7 +34,7 @@ async function start(t: TestContext, more = "") {
     ...accepted(await load(fileOf(redis.url) + more)),
     ports: TEST_CONFIGURATION.ports,
   });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   async function run(line: string, port = node.service.addresses.admin.port) {
     const { code, stdout, stderr } = await runHere(
       [...line.split(" "), "--url", `http://127.0.0.1:${port}`],

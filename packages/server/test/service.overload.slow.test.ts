@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
 import { type Decision, fixedWindow, type PolicyOptions } from "tidegate";
 import { systemTimer } from "tidegate/internal";
 import { createClient, localFallback } from "tidegate-client";
@@ -16,6 +15,7 @@ import {
 } from "tidegate-test-support/flood";
 import { freePort } from "tidegate-test-support/free-port";
 import { onlyLong } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { systemTimers } from "../../control/src/base/timers.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
 import { FRAME } from "../src/net/http2/frames.ts";
@@ -116,7 +116,7 @@ const FRONTENDS: Record<string, Frontend> = {
 async function start(context: TestContext, options: Partial<PolicyOptions>, timers = systemTimers) {
   const paced = createPacedStore();
   const { after } = systemTimer;
-  context.after(() => {
+  context.onTestFinished(() => {
     Object.assign(systemTimer, { after });
     paced.stopPacing();
   });
@@ -188,7 +188,7 @@ for (const [name, frontend] of Object.entries(FRONTENDS)) {
 
 for (const onStoreFailure of ["allow", "deny", "local"] as const) {
   test(`trap 32: the calls of a client's burst wait for their turn (${onStoreFailure})`, {
-    skip: onStoreFailure !== "allow" && onlyLong,
+    tags: onStoreFailure !== "allow" ? "long" : [],
   }, async (context) => {
     const { paced, service } = await start(context, {
       coordination: "local",
@@ -212,7 +212,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
         return copy;
       },
     });
-    context.after(() => client.close());
+    context.onTestFinished(() => client.close());
     await client.ping();
     isPaced = true;
     const keys = [...Array(3_000).fill(FLOODER), "quiet"];

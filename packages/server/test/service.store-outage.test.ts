@@ -2,12 +2,11 @@
 // log during the outage, and its recovery.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { describe, type TestContext, test } from "vitest";
 import { accepted, load } from "./config/support.ts";
 import { createHttpClient, startTestService } from "./service-support.ts";
 
@@ -80,7 +79,7 @@ const HEALTHY = ["store true", "store true", "store true"];
 describe("store outage", { skip: withoutRedis }, () => {
   test("onStoreFailure answers while Redis is killed, and the service recovers", async (context) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const { askAll, metric, readyz, circuitLines, log, http } = await serve(context, redis.url);
     // On a busy machine, the first connection may be too slow. That is an outage with lines of its own.
     await eventuallyLike(askAll, HEALTHY);
@@ -122,7 +121,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     );
 
     const again = await startRedis({ port: redis.port });
-    context.after(() => again.stop());
+    context.onTestFinished(() => again.stop());
     assert.deepEqual(await eventuallyLike(askAll, HEALTHY), HEALTHY);
     await eventually(async () => {
       assert.deepEqual(await metric(STATE), 0);
@@ -144,7 +143,7 @@ describe("store outage", { skip: withoutRedis }, () => {
 
   test("late answers of a frozen Redis are counted", async (context) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const { ask, metric } = await serve(context, redis.url, "50ms");
     const decided = () => {
       return eventually(async () => {
@@ -170,7 +169,7 @@ describe("store outage", { skip: withoutRedis }, () => {
   test("a service starts without Redis, answers by onStoreFailure, and recovers", async (context) => {
     const port = await freePort();
     const service = await startTidegate(`store: redis://127.0.0.1:${port}\n${FILE}`);
-    context.after(() => service.stop());
+    context.onTestFinished(() => service.stop());
     const http = createHttpClient(service.httpPort);
     const sources = async () => {
       const answers: string[] = [];
@@ -182,7 +181,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     };
     assert.deepEqual(await sources(), ["fail-open", "fail-closed", "fallback"]);
     const redis = await startRedis({ port });
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     await eventually(async () => assert.deepEqual(await sources(), ["store", "store", "store"]));
     await eventually(async () => {
       const { status, json } = await http("GET", "/readyz");
@@ -192,7 +191,7 @@ describe("store outage", { skip: withoutRedis }, () => {
 
   test("trap 24: a wrong password is in /readyz and in the log before any request", async (context) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const { log, readyz } = await serve(context, redis.url.replace("//", "//tidegate:wrong@"));
     await eventually(async () => {
       const { store, reason } = await readyz();
@@ -206,7 +205,7 @@ describe("store outage", { skip: withoutRedis }, () => {
 
   test("trap 27: a Redis that may evict limited keys causes one line of the log", async (context) => {
     const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const { log } = await serve(context, redis.url);
     const lines = () =>
       log.lines.filter(({ message }) => message.startsWith("Redis has maxmemory"));
@@ -218,10 +217,10 @@ describe("store outage", { skip: withoutRedis }, () => {
   });
 
   test("each master of a Redis Cluster has its own circuit", {
-    skip: onlyLong,
+    tags: "long",
   }, async (context) => {
     const cluster = await startRedisCluster();
-    context.after(() => cluster.stop());
+    context.onTestFinished(() => cluster.stop());
     for (const { client } of cluster.nodes) {
       await client.config("SET", "cluster-require-full-coverage", "no");
     }

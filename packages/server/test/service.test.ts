@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { Agent } from "node:http";
 import { connect, createServer } from "node:net";
-import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { startService } from "../src/index.ts";
 import {
   createHttpClient,
@@ -94,7 +94,7 @@ test("a drain finishes the calls in flight and accepts no new ones", async (cont
   );
   const admin = createHttpClient(service.addresses.admin.port);
   const agent = new Agent({ keepAlive: true });
-  context.after(() => agent.destroy());
+  context.onTestFinished(() => agent.destroy());
   const request = { policy: "api", key: "over http" };
   const overHttp = http("POST", "/v1/check", request, { agent });
   const overGrpc = grpc.call("CheckLimit", { policy: "api", key: "over grpc" });
@@ -169,7 +169,7 @@ test("during drain.delay, the service is not ready but still accepts calls", asy
 test("an idle connection does not delay a drain", async (context) => {
   const { service, http, log } = await startTestService(context);
   const agent = new Agent({ keepAlive: true });
-  context.after(() => agent.destroy());
+  context.onTestFinished(() => agent.destroy());
   await http("GET", "/healthz", undefined, { agent });
   await service.drain();
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: true });
@@ -178,7 +178,7 @@ test("an idle connection does not delay a drain", async (context) => {
 test("busy connections see no reset when the service stops", async (context) => {
   const { service, http, log } = await startTestService(context);
   const agent = new Agent({ keepAlive: true, maxSockets: 10 });
-  context.after(() => agent.destroy());
+  context.onTestFinished(() => agent.destroy());
   const request = { policy: "api", key: "a", cost: 0 };
   const statuses = new Set<number>();
   let answered = 0;
@@ -228,7 +228,7 @@ test("a drain cuts off the calls after its timeout", async (context) => {
 test("the error names a port in use, and the other ports are closed again", async (context) => {
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
-  context.after(() => taken.close());
+  context.onTestFinished(() => taken.close());
   const { port } = taken.address() as { port: number };
   for (const field of ["http", "grpc", "admin"] as const) {
     const store = createManualStore();

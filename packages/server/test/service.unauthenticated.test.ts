@@ -6,10 +6,10 @@ import { once } from "node:events";
 import type { Server } from "node:http";
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
-import { after, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "tidegate-test-support/eventually";
+import { afterAll, type TestContext, test } from "vitest";
 import { hashToken } from "../src/access/token.ts";
 import { FRAME } from "../src/net/http2/frames.ts";
 import { literal } from "../src/net/http2/hpack.ts";
@@ -58,14 +58,14 @@ function disableHttpTimeouts(message: unknown): void {
   Object.assign(server, { headersTimeout: 0, requestTimeout: 0, keepAliveTimeout: 0 });
 }
 subscribe("http.server.request.start", disableHttpTimeouts);
-after(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
+afterAll(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
 
 async function start(context: TestContext, access = ACCESS, more = "") {
   const timers = createManualTimers();
   const configuration = accepted(await load(POLICIES + PORTS + access + more));
   // Before the service stops: with manual timers, it would wait for its connections for ever.
   const ends: (() => void)[] = [];
-  context.after(() => {
+  context.onTestFinished(() => {
     for (const end of ends) end();
   });
   const { service } = await startTestService(context, configuration, { timers });
@@ -148,7 +148,7 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
   const first = await start(context);
   const kept: Uint8Array[] = [];
   const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
-  context.after(() => recorder.close());
+  context.onTestFinished(() => recorder.close());
   recorder.open((message) => kept.push(message), 65_536);
   const yaml =
     POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);

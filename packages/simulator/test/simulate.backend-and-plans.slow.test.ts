@@ -1,7 +1,6 @@
 // Scenarios with plans, overrides, units, permits and a backend.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow } from "tidegate";
 import {
   type ConfigurationOptions,
@@ -10,6 +9,7 @@ import {
   simulate,
   validateScenario,
 } from "tidegate-simulator";
+import { test, vi } from "vitest";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { type Bound, judge } from "../src/checks/judge.ts";
 import { findExcess } from "../src/checks/limit-account.ts";
@@ -32,10 +32,10 @@ const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "
 const allowed = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.allowedUnits);
 
 test("a warning about the requests comes once, not for each node", async (context) => {
-  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
   await run({ duration: "1s", traffic }, { limits: [perHour(10)] });
-  assert.equal(mock.callCount(), 1);
+  assert.equal(mock.calls.length, 1);
 });
 
 for (const coordination of ["central", "hybrid"] as const) {

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { simulate } from "tidegate-simulator";
+import { test } from "vitest";
 import { readScenario } from "../src/files/read-scenario.ts";
 import { listScenarios } from "../src/files/shipped-scenarios.ts";
 import { formatReport } from "../src/reports/report-text.ts";

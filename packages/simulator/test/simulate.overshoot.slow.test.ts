@@ -1,9 +1,9 @@
 // Callers who aim at the bounds of `maxOvershoot`: docs/measurements/bounds.md.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, simulate, type TrafficOptions } from "tidegate-simulator";
+import { test } from "vitest";
 
 const NODES = [1, 2, 3, 4, 5];
 /** Under each limit, a node gives a credit of 10 units, and forgives one a second. */

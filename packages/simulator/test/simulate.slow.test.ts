@@ -1,7 +1,6 @@
 // Simulations reproduce the documented behaviour of each coordination, and the same seed gives the same result.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
 import {
   type ConfigurationReport,
@@ -9,7 +8,7 @@ import {
   type Scenario,
   simulate,
 } from "tidegate-simulator";
-import { onlyLong, onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 
@@ -62,7 +61,7 @@ const EVERY_FAULT: readonly FaultOptions[] = [
 ];
 
 test("the same seed gives the same report to the byte, and another seed a different one", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const configurations = {
     central: { limits, onStoreFailure: "local" },
@@ -272,7 +271,7 @@ test("requests are replayed in order of time, with their costs, up to the end", 
 const GOSSIP = { limits, coordination: "gossip" } as const;
 
 test("nodes with gossip keep the limit without a store, and their messages are counted", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const report = await only({ GOSSIP }, [], { network: { duplication: 0.1 } });
   assert.ok(Math.abs(report.allowedOverIdeal! - 1) < 0.05, `${report.allowedOverIdeal}`);
@@ -287,7 +286,7 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   assert.deepEqual(memory?.held, true, memory?.detail);
 });
 
-test("gossip with every fault gives a reproducible report", { skip: onlyLong }, async () => {
+test("gossip with every fault gives a reproducible report", { tags: "long" }, async () => {
   const faults: readonly FaultOptions[] = [
     ...EVERY_FAULT,
     { fault: "partition", at: "5s", for: "500ms", sides: [[1], [2, 3]], lost: "forward" },
@@ -299,7 +298,7 @@ test("gossip with every fault gives a reproducible report", { skip: onlyLong }, 
   assert.equal(await reportOf(), await reportOf());
 });
 
-test("each side of a partition has the limit or its share of it", { skip: onlyLong }, async () => {
+test("each side of a partition has the limit or its share of it", { tags: "long" }, async () => {
   const partition = [{ fault: "partition", at: "3s", for: "10s", sides: [[1], [2, 3]] }] as const;
   const longer = {
     duration: "20s",
@@ -326,7 +325,7 @@ test("each side of a partition has the limit or its share of it", { skip: onlyLo
 });
 
 test("convergence is checked only for limits that guarantee it", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const cut = [{ fault: "partition", at: "1s", for: "1s", sides: [[1], [2, 3]] }] as const;
   const isJudged = async (limit: Limit, interval = "100ms") => {
@@ -345,7 +344,7 @@ test("convergence is checked only for limits that guarantee it", {
 });
 
 test("a limit split by weights is kept in each region, with gossip or with a store in each", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const weights = { limits, regions: { eu: 4, us: 1 } };
   const cut = [{ fault: "partition", at: "1s", for: "4s", sides: ["eu", "us"] }] as const;

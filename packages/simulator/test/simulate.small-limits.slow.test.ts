@@ -1,10 +1,9 @@
 // `hybrid` serves a small limit as `central` does, and still saves calls on a large one and in a flood.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { simulate, type TrafficOptions } from "tidegate-simulator";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const bucket = (capacity: number, perSecond: number, unit?: string) =>
   tokenBucket({ capacity, refill: `${perSecond}/s`, unit });
@@ -54,7 +53,7 @@ const CASES: Case[] = [
 ];
 
 for (const [index, [name, count, limits, streams, maxUpdates]] of CASES.entries()) {
-  test(`hybrid allows 98 % of central: ${name}`, { skip: index > 1 && onlyLong }, async () => {
+  test(`hybrid allows 98 % of central: ${name}`, { tags: index > 1 ? "long" : [] }, async () => {
     const { configurations } = await simulate({
       name,
       duration: START_MS + 3_000,

@@ -2,10 +2,10 @@
 // the store rarely.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
 import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 interface Load {
   readonly name: string;

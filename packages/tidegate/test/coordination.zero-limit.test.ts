@@ -1,7 +1,7 @@
 // A limit of 0 under each coordination. The store contract has the algorithms.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { type CheckRequest, type Limiter, slidingWindow, tokenBucket } from "../src/index.ts";
 import { createGuardedLimiter, POLICIES } from "./coordination/central/guarded-limiter.ts";
 import { createCluster } from "./coordination/gossip/quota-cluster.ts";

@@ -1,9 +1,9 @@
 // The limiter in memory: its options, its errors and its telemetry.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, memoryStore, tokenBucket } from "tidegate";
 import { gossip } from "tidegate/gossip";
+import { test } from "vitest";
 import { show } from "../src/options/problem.ts";
 import { createManualClock } from "./support/manual-clock.ts";
 import { settled } from "./support/manual-timer.ts";

@@ -2,8 +2,8 @@
 // limiter is closed.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CallOptions, concurrency, fixedWindow, type Limiter } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "./support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };

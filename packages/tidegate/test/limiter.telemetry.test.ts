@@ -1,8 +1,8 @@
 // Telemetry gets each decision once, and nothing for calls without a decision.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, type Decision, fixedWindow, leakyBucket } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "./support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
-import { test } from "node:test";
+import { test } from "vitest";
 import { redisStore } from "../src/redis.ts";
 
 test("a mock as the client is rejected, with the advice to test in memory", () => {

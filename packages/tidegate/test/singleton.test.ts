@@ -1,7 +1,6 @@
 // One limiter for a process, although its module runs again, also in another copy of the library.
 
 import assert from "node:assert/strict";
-import { afterEach, test } from "node:test";
 import {
   createLimiter,
   type Limiter,
@@ -16,6 +15,7 @@ import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterEach, test } from "vitest";
 import { importCopy } from "./support/second-copy.ts";
 
 const copy: typeof import("tidegate") = await importCopy("index.ts");
@@ -91,7 +91,7 @@ test("a dev server reports each replaced policy", (t) => {
 test("a drop-in store that is created again keeps its counts", async (t) => {
   for (const expected of [true, false]) {
     const storage = betterAuthStorage({ singleton: "auth", store: memoryStore() });
-    t.after(() => storage.close());
+    t.onTestFinished(() => storage.close());
     assert.equal((await storage.consume("ann", { window: 3_600, max: 1 })).allowed, expected);
   }
 });
@@ -126,7 +126,7 @@ test("a middleware works with the limiter and the helpers of another copy", asyn
 
 test("after 20 edits, Redis has one connection and one node", { skip: withoutRedis }, async (t) => {
   const { url, client, stop } = await startRedis();
-  t.after(stop);
+  t.onTestFinished(stop);
   asDevServer(t);
   for (let edit = 1; edit <= 20; edit += 1) {
     const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "share" } });

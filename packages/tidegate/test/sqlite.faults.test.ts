@@ -6,19 +6,19 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { after, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, type TestContext, test } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 import { InRows } from "../src/stores/sql/sql-store.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 function createFile(): string {
   const folder = temporaryFolder("sqlite");
@@ -31,7 +31,7 @@ function open(context: TestContext, store: Store) {
     policies: patient({ api: { limits } }),
     telemetry: { onWarning() {} },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   return limiter;
 }
 
@@ -50,7 +50,7 @@ async function startWriter(context: TestContext, file: string) {
     console.log("locked");
     process.stdin.on("data", () => database);`;
   const writer = spawn(process.execPath, ["--eval", program, file]);
-  context.after(() => writer.kill("SIGKILL"));
+  context.onTestFinished(() => writer.kill("SIGKILL"));
   await once(writer.stdout, "data");
   return writer;
 }
@@ -88,7 +88,7 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
     policies: { api: { limits } },
     telemetry: { onCircuitChange: ({ reason }) => reasons.push(reason) },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   await limiter.ping();
   const writer = await startWriter(context, file);
   writer.kill("SIGSTOP");
@@ -127,12 +127,12 @@ test("a full disk fails calls with its reason, and counts only those that were a
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
   const file = createFile();
   const store = new InRows(new InSqlite(dirname(file), manualClock()));
-  context.after(() => store.detach());
+  context.onTestFinished(() => store.detach());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
   const logBytes = () => statSync(`${file}-wal`).size;
   await store.ping();
   const reader = new DatabaseSync(file);
-  context.after(() => reader.close());
+  context.onTestFinished(() => reader.close());
   reader.exec("BEGIN; SELECT * FROM tidegate_counts");
   let left = 1e6;
   const take = async () =>
@@ -147,7 +147,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
   const file = createFile();
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(dirname(file), clock));
-  context.after(() => store.detach());
+  context.onTestFinished(() => store.detach());
   store.patienceMs = () => Number.POSITIVE_INFINITY;
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
@@ -172,7 +172,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
 test("a long log stays whole, and limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
-  context.after(() => store.detach());
+  context.onTestFinished(() => store.detach());
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
   for (let left = 1_099; left >= 0; left -= 1) {
     clock.advanceMs(1);

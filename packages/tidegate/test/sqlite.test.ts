@@ -2,12 +2,12 @@
 
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { after, test } from "node:test";
 import { sqliteStore } from "tidegate/sqlite";
 import { extendTimeouts } from "tidegate-test-support/patient";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, test } from "vitest";
 import {
   equalsMemory,
   onDatabase,
@@ -17,7 +17,7 @@ import { storeContract } from "../../../test/behaviour/integration/store-contrac
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 
 const folder = temporaryFolder("sqlite");
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 storeContract(
   "SQLite",
@@ -33,7 +33,7 @@ equalsMemory(
   onDatabase(async () => new InSqlite(":memory:", { now: () => 0 })),
 );
 
-test("8 processes count exactly, although some are killed", { skip: onlyLong }, async () => {
+test("8 processes count exactly, although some are killed", { tags: "long" }, async () => {
   const url = join(folder, "race");
   async function clear() {
     const database = new DatabaseSync(join(url, "tidegate-counts.db"), { timeout: 30_000 });

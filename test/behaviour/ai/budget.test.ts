@@ -1,12 +1,12 @@
 // The rules of tidegate/ai, through its fetch and a provider that each test writes.
 
 import assert from "node:assert/strict";
-import { describe, it, type TestContext } from "node:test";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { describe, it, type TestContext } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import {
   CHAT,

@@ -3,7 +3,6 @@
 import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { TestContext } from "node:test";
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createOpenAI } from "@ai-sdk/openai";
 import Anthropic from "@anthropic-ai/sdk";
@@ -15,6 +14,7 @@ import {
   limitLanguageModel,
   limitModelFetch,
 } from "tidegate/ai";
+import type { TestContext } from "vitest";
 
 export const MAX_TOKENS = 100;
 const apiKey = "key-of-ada";
@@ -140,6 +140,6 @@ export const CLIENTS = {
 
 export async function listen(t: TestContext, server: Server): Promise<string> {
   await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => void server.close().closeAllConnections());
+  t.onTestFinished(() => void server.close().closeAllConnections());
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }

@@ -1,12 +1,12 @@
 // Each real client, with its adapter and through examples/ai-gateway, for each way in which a call can end.
 
 import assert from "node:assert/strict";
-import { describe, it, type TestContext } from "node:test";
 import Anthropic from "@anthropic-ai/sdk";
 import { APICallError } from "ai";
 import OpenAI from "openai";
 import { createLimiter, type Limiter, manualClock } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { describe, it, type TestContext } from "vitest";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
 import { policies } from "../../../examples/ai-gateway/policies.ts";
@@ -70,7 +70,7 @@ const ENDINGS: Record<string, Ending> = {
 async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
   const clock = manualClock();
   const real: Limiter = createLimiter<string>({ policies, clock });
-  t.after(() => real.close());
+  t.onTestFinished(() => real.close());
   const settled: string[] = [];
   const seen = { tries: 0, requests: 0, onDenied: () => {} };
   const limiter: Limiter = {

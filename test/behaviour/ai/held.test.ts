@@ -1,8 +1,8 @@
 // A month's budget of $1, and three calls at once. Each is estimated at 48 cents, and costs a tenth of a cent.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
+import { type TestContext, test } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import {
   open,

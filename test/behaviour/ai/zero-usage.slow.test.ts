@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
-import { test } from "node:test";
+import { test } from "vitest";
 import { setUp, usage } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 import { CLIENTS, listen, model } from "./clients.ts";
 

@@ -1,10 +1,10 @@
 // Features, calls, frontends and coordinations keep their promises together, in random histories.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
+import { afterAll, test } from "vitest";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
 
@@ -16,7 +16,7 @@ const HISTORIES: Record<string, number> = {
 };
 
 let server: RedisServer | undefined;
-after(() => server?.stop());
+afterAll(() => server?.stop());
 
 for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
   const needsRedis = name.includes("redis");

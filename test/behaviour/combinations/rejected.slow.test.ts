@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { test } from "node:test";
 import { isLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);

@@ -1,7 +1,6 @@
 // Tries every feature with every coordination, frontend and call, and every pair of features. Collects the rejections.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import {
   type CheckOptions,
   type CoordinationName,
@@ -11,6 +10,7 @@ import {
   TidegateError,
 } from "tidegate";
 import { createClient } from "tidegate-client";
+import type { TestContext } from "vitest";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import {
   startTestService,

@@ -1,13 +1,13 @@
 // The data that an application and the dashboard exchange through Redis.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
 import { redisStore } from "tidegate/redis";
 import { publish } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
+import type { TestContext } from "vitest";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import type { StoredFormat } from "./format.ts";
 import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
@@ -41,7 +41,7 @@ export const redisOfApplications: StoredFormat<RedisDump> = {
     const server = await redisWith(context, dump);
     const { url, client } = server;
     const redis = connectRedis(url, undefined);
-    context.after(() => redis.close?.());
+    context.onTestFinished(() => redis.close?.());
     // The recorded heartbeat has expired, so send a new one.
     const json = (await client.hvals(`${ADMIN}:publications`))[0]!;
     assert.deepEqual(

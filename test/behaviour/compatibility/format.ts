@@ -1,6 +1,6 @@
 // A format that outlasts a process, or that passes between two versions.
 
-import type { TestContext } from "node:test";
+import type { TestContext } from "vitest";
 
 export interface StoredFormat<Sample> {
   /** Returns a sample as this version writes it. It must survive JSON. */

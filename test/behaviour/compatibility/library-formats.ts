@@ -1,7 +1,6 @@
 // The formats of the library: values in Redis, rows, the calls to Durable Objects, and gossip.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { createLimiter, manualClock } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import { type InternalTelemetry, wrapStore } from "tidegate/internal";
@@ -10,6 +9,7 @@ import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-red
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
+import type { TestContext } from "vitest";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
@@ -66,7 +66,7 @@ export async function dumpRedis({ client }: RedisServer, pattern: string): Promi
 
 export async function redisWith(context: TestContext, dump: RedisDump = {}): Promise<RedisServer> {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   for (const [key, [command, ...values]] of Object.entries(dump))
     await redis.client.call(command, key, ...values.map((value) => Buffer.from(value, "base64")));
   return redis;
@@ -158,7 +158,7 @@ export function openPeer(
     clock: runningClock(),
     ...(telemetry && { telemetry }),
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   return { limiter, receive: (message: Uint8Array) => opened.then((receive) => receive(message)) };
 }
 

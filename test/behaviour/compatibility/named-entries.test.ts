@@ -3,9 +3,9 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import type { Limiter } from "tidegate";
 import { withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 import { limiterOn, limiterOnRedis, openObjects, redisWith } from "./library-formats.ts";
 
 const sample = JSON.parse(

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
-import { type TestContext, test } from "node:test";
 import { brotliCompressSync } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
@@ -10,6 +9,7 @@ import { createClient, localFallback } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import {
@@ -93,7 +93,7 @@ function watchedLimiter(context: TestContext, options: RedisStoreOptions) {
     policies: patient(DIVISIBLE),
     telemetry: { onWarning: ({ code, message }) => void warnings.push(`${code} ${message}`) },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   return { limiter, warnings };
 }
 

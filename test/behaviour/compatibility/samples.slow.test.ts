@@ -6,13 +6,13 @@ import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
-import { mock, test } from "node:test";
 import { withoutRedis } from "tidegate-test-support/redis-server";
+import { test, vi } from "vitest";
 import type { StoredFormat } from "./format.ts";
 import { FORMATS, listSamples, readSample, SAMPLES } from "./samples.ts";
 
 // The name of a node has that of its machine, which does not belong in a sample.
-mock.method(os, "hostname", () => "sample");
+vi.spyOn(os, "hostname").mockImplementation(() => "sample");
 syncBuiltinESMExports();
 
 const RECORD = process.env.TIDEGATE_TEST_RECORD;

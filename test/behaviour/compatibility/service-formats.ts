@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import { crc32 } from "node:zlib";
 import { manualClock } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { createClock } from "../../../packages/control/test/history/support.ts";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
@@ -69,7 +69,7 @@ export async function startWith(context: TestContext, files: DataFiles = {}, set
   const node = { ...started, ...adminOf(started.service.addresses.admin.port, TOKEN) };
   const url = `http://127.0.0.1:${node.service.addresses.http.port}`;
   const client = createClient({ url, timeout: "1m" });
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   const history = () => node.call<History>("GET", "/history");
   /** Stops the service, and returns the rows of its database, or of a copy with this ending. */
   async function stop(ending = ""): Promise<DataFiles> {

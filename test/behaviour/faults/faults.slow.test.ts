@@ -2,9 +2,9 @@
 // policy, every call settles, and no rejection stays unhandled. `npm run explore -- faults` runs all faults, longer.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
 import { withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
 import { MODES } from "./orders.ts";
@@ -42,11 +42,11 @@ const note = (error: unknown) => unhandled.push(String(error));
 
 describe("under load from three nodes", { skip: withoutRedis }, () => {
   let nodes: Nodes;
-  before(() => {
+  beforeAll(() => {
     process.on("unhandledRejection", note);
     nodes = new Nodes(3);
   });
-  after(async () => {
+  afterAll(async () => {
     process.off("unhandledRejection", note);
     await nodes.stop();
   });

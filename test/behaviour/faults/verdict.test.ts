@@ -1,7 +1,7 @@
 // The judge of the fault suite accepts a correct run and reports every kind of error.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { describe, test } from "vitest";
 import type { Fault, Heard } from "./fault.ts";
 import type { ModeReport, NodeReport } from "./orders.ts";
 import type { Run } from "./run-fault.ts";

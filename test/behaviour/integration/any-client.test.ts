@@ -1,13 +1,13 @@
 // redisStore({ send }), and a store that leaves no work to timers. test/outside/runtimes has the real clients.
 
 import assert from "node:assert/strict";
-import { after, before, describe, type TestContext, test } from "node:test";
 import { createClient, createClientPool } from "redis";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { type RedisSend, type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { ScriptBatch } from "../../../packages/tidegate/src/stores/redis/batch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
@@ -18,11 +18,11 @@ const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] })
 
 describe("any client", { skip: withoutRedis }, () => {
   let redis: RedisServer;
-  after(extendTimeouts());
-  before(async () => {
+  afterAll(extendTimeouts());
+  beforeAll(async () => {
     redis = await startRedis();
   });
-  after(() => redis.stop());
+  afterAll(() => redis.stop());
   const send: RedisSend = (command, args) => redis.client.call(command, args);
 
   function open(t: TestContext, options: RedisStoreOptions, more?: Partial<LimiterOptions>) {
@@ -33,8 +33,8 @@ describe("any client", { skip: withoutRedis }, () => {
       telemetry: { onWarning: ({ message }) => void warnings.push(message) },
       ...more,
     });
-    t.after(() => limiter.close());
-    const request = { policy: "api", key: t.name };
+    t.onTestFinished(() => limiter.close());
+    const request = { policy: "api", key: t.task.name };
     return { limiter, warnings, request, check: () => limiter.check(request) };
   }
 
@@ -43,7 +43,9 @@ describe("any client", { skip: withoutRedis }, () => {
     const bug = new TypeError("a function is missing");
     // The first is also needed to connect.
     for (const method of ["write", "resolve"] as const) {
-      const { mock } = t.mock.method(ScriptBatch.prototype, method, () => assert.fail(bug));
+      const { mock } = vi
+        .spyOn(ScriptBatch.prototype, method)
+        .mockImplementation(() => assert.fail(bug));
       await assert.rejects(check(), bug);
       mock.restore();
     }
@@ -85,7 +87,7 @@ describe("any client", { skip: withoutRedis }, () => {
 
   test("each shard behind send gets the script's text once: at the start, and after it lost it", async (t) => {
     const shards = await Promise.all([startRedis(), startRedis(), startRedis()]);
-    t.after(() => Promise.all(shards.map((shard) => shard.stop())));
+    t.onTestFinished(() => Promise.all(shards.map((shard) => shard.stop())));
     let texts: number[] = [];
     const { limiter } = open(t, {
       send(command, args) {
@@ -128,28 +130,27 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a tick's checks stay in one call if the client may reorder two", async (t) => {
-    const spy = t.mock.fn(send);
+    const spy = vi.fn(send);
     const { limiter } = open(t, { send: spy });
     const checkMany = (round: number) => {
-      const keys = Array.from({ length: 40 }, (_, index) => `${t.name}:${round}:${index}`);
+      const keys = Array.from({ length: 40 }, (_, index) => `${t.task.name}:${round}:${index}`);
       return limiter.checkEach(keys.map((key) => ({ policy: "api", key })));
     };
     await checkMany(1);
-    spy.mock.resetCalls();
+    spy.mockClear();
     await checkMany(2);
-    assert.equal(spy.mock.calls.filter((call) => call.arguments[0] === "EVALSHA").length, 1);
+    assert.equal(spy.mock.calls.filter((call) => call[0] === "EVALSHA").length, 1);
   });
 
   test("a node whose clock is hours off repeats no call with a calendar", async (t) => {
-    t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 6 * 3_600_000 });
-    const spy = t.mock.fn(send);
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 6 * 3_600_000 });
+    const spy = vi.fn(send);
     const policies = { api: patiently({ limits: [calendarWindow({ limit: 3, per: "day" })] }) };
     const { check } = open(t, { send: spy }, { policies });
     assert.equal((await check()).source, "store");
     assert.equal(
-      spy.mock.calls.filter(
-        (call) => call.arguments[1][2]!.includes("{api:") && call.arguments[0] === "EVALSHA",
-      ).length,
+      spy.mock.calls.filter((call) => call[1][2]!.includes("{api:") && call[0] === "EVALSHA")
+        .length,
       1,
     );
   });
@@ -165,7 +166,7 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal((await check()).source, "fail-closed");
     await assert.rejects(limiter.ping(), /call its connect\(\)/);
     await client.connect();
-    t.after(() => client.destroy());
+    t.onTestFinished(() => client.destroy());
     await eventually(async () => assert.equal((await check()).source, "store"));
   });
 
@@ -175,7 +176,7 @@ describe("any client", { skip: withoutRedis }, () => {
       const checked = open(t, { client }).check();
       await settled();
       await client.connect();
-      t.after(() => client.destroy());
+      t.onTestFinished(() => client.destroy());
       assert.equal((await checked).source, "store");
     });
   }

@@ -1,7 +1,6 @@
 // Windows as applications use them: small, from a key's first request, and chosen by each request.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   createLimiter,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { inEveryWorld } from "../traps/worlds.ts";
 
 const ada = { policy: "api", key: "ada" };

@@ -1,8 +1,8 @@
 // Calendar windows as billing periods, in memory and on Redis: a time of day, and a billing day that moves.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CalendarWindowOptions, calendarWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../packages/simulator/src/world/seeded-random.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 

@@ -1,8 +1,8 @@
 // The command `block`, in memory and on Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, type Decision, fixedWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 

@@ -1,7 +1,6 @@
 // `blockFor`, in memory and on Redis: a denial blocks its key for that long.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -10,6 +9,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { ALGORITHMS, inEveryWorld } from "../traps/worlds.ts";
 
 const MINUTE_MS = 60_000;

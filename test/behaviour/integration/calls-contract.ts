@@ -2,7 +2,6 @@
 // reservations and ids. Permits are in permits-contract.ts.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -14,6 +13,7 @@ import {
 import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { patiently } from "tidegate-test-support/patient";
+import { test } from "vitest";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 /**

@@ -1,7 +1,6 @@
 // In every store, new numbers keep the count, and another algorithm or window has a count of its own.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -12,6 +11,7 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import type { ComparedStore } from "tidegate-test-support/hold-equal";
+import { test } from "vitest";
 import { createLimitSet } from "../../../packages/tidegate/src/policy/limit-set.ts";
 import { createChooser, createPlans } from "../../../packages/tidegate/src/policy/plans.ts";
 import { type Policy, readLimits } from "../../../packages/tidegate/src/policy/policy.ts";

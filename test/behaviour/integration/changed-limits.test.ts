@@ -1,10 +1,10 @@
 // The contract of changed limits in memory and on Redis. database-suites.ts runs it on the databases.
 
-import { after, before, describe } from "node:test";
 import { InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import { afterAll, beforeAll, describe } from "vitest";
 import { changedLimitsContract } from "./changed-limits-contract.ts";
 
 describe("changed limits in memory", () => {
@@ -16,10 +16,10 @@ describe("changed limits in memory", () => {
 
 describe("changed limits on Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
   changedLimitsContract(sized(50, 5), (clock) => ({
     open: () => openManualRedis(server, clock, "tidegate"),
     setClock: () => setRedisClock(server, clock.now()),

@@ -1,7 +1,6 @@
 // On a Cluster, a denied list needs a second round trip to give its units back. close() must wait for that.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
@@ -10,8 +9,9 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, describe, test } from "vitest";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 const upTo = (capacity: number) => ({
   limits: [tokenBucket({ capacity, refill: "1/1d" })],
@@ -20,10 +20,10 @@ const upTo = (capacity: number) => ({
 
 describe("close() during lists on a Cluster", { skip: withoutRedis }, () => {
   let cluster: RedisCluster;
-  before(async () => {
+  beforeAll(async () => {
     cluster = await startRedisCluster();
   });
-  after(() => cluster.stop());
+  afterAll(() => cluster.stop());
 
   for (const call of ["check", "reserve"] as const) {
     test(`charges only the allowed recipients: ${call}`, async (t) => {
@@ -33,7 +33,7 @@ describe("close() during lists on a Cluster", { skip: withoutRedis }, () => {
           policies: { sender: upTo(10), recipient: upTo(1) },
         });
       const [limiter, reader] = [open(), open()];
-      t.after(() => reader.close());
+      t.onTestFinished(() => reader.close());
       const recipients = Array.from({ length: 200 }, (_, at) => ({
         policy: "recipient",
         key: `${at}`,

@@ -1,7 +1,6 @@
 // Nodes are counted for each policy, in Redis and in the stores on rows.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import {
   createLimiter,
   fixedWindow,
@@ -17,6 +16,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe, type TestContext, test, vi } from "vitest";
 
 const limits = [fixedWindow({ limit: 120, window: "36500d" })];
 const share = { limits, onStoreFailure: "share", timeout: "1s" } as const;
@@ -24,7 +24,7 @@ const share = { limits, onStoreFailure: "share", timeout: "1s" } as const;
 const STORES = {
   async Redis(t: TestContext) {
     const redis = await startRedis();
-    t.after(redis.stop);
+    t.onTestFinished(redis.stop);
     return redisStore({ url: redis.url });
   },
   SQLite: async () => sqliteStore({ directory: temporaryFolder("nodes") }),
@@ -38,18 +38,18 @@ function openNode(t: TestContext, store: Store, policies: Record<string, PolicyO
     clock: createSystemClock(),
     telemetry: { onWarning() {} },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   return limiter;
 }
 
-describe("the count of nodes", { skip: withoutRedis, concurrency: true }, () => {
+describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
   for (const [name, createStore] of Object.entries(STORES)) {
     test(`${name}: a share counts only the nodes that have its policy`, async (t) => {
       const store = await createStore(t);
       for (let worker = 0; worker < 5; worker += 1)
         openNode(t, store, { jobs: share, common: share });
       const web = openNode(t, store, { api: share, common: share });
-      t.mock.method(protocolOf(store), "peek", () =>
+      vi.spyOn(protocolOf(store), "peek").mockImplementation(() =>
         Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
       );
       const shareOf = async (policy: string) => (await web.peek({ policy, key: "k" })).limit;

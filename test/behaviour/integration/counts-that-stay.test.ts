@@ -2,8 +2,8 @@
 // limits are in force meanwhile.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { withChoice } from "../../../packages/tidegate/test/support/with-choice.ts";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";

@@ -1,7 +1,6 @@
 // The tests that every database of the store on rows passes, besides the contract of all stores.
 
 import assert from "node:assert/strict";
-import { beforeEach, describe, test } from "node:test";
 import type { Clock } from "tidegate";
 import { askFor } from "tidegate-test-support/account";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
@@ -16,6 +15,7 @@ import { type ComparedStore, holdEqual } from "tidegate-test-support/hold-equal"
 import { Ledger } from "tidegate-test-support/ledger";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
 import { race, runRounds } from "tidegate-test-support/race";
+import { beforeEach, describe, test } from "vitest";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";

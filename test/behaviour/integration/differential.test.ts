@@ -5,7 +5,6 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { type TestContext, test } from "node:test";
 import type { AlgorithmName } from "tidegate";
 import { withEdges, withSomeEdges } from "tidegate-test-support/edges";
 import {
@@ -18,7 +17,8 @@ import { holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/list-histories";
 import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 
 const HISTORIES = sized(2_000, 40);
 const SEEDS = JSON.parse(
@@ -28,11 +28,14 @@ const SEEDS = JSON.parse(
 /** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
 async function startOwnRedis(context: TestContext): Promise<RedisServer> {
   const server = await startRedis();
-  context.after(() => server.stop());
+  context.onTestFinished(() => server.stop());
   return server;
 }
 
-test("histories that differed in the past", { skip: onlyLong || withoutRedis }, async (context) => {
+test("histories that differed in the past", {
+  tags: "long",
+  skip: withoutRedis,
+}, async (context) => {
   const server = await startOwnRedis(context);
   assert.ok(SEEDS.length > 0);
   for (const { algorithm, seed, restarts, numRuns = 60 } of SEEDS) {
@@ -41,7 +44,8 @@ test("histories that differed in the past", { skip: onlyLong || withoutRedis }, 
 });
 
 test("memory and Redis decide alike after many refunds", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_REFUNDS), {
     numRuns: sized(300),

@@ -1,7 +1,6 @@
 // The contract of the drop-in stores with any version of their hosts. test/outside/versions runs it on older ones.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import type fastifyRateLimit from "@fastify/rate-limit";
 import express from "express";
 import type * as ExpressRateLimit from "express-rate-limit";
@@ -12,6 +11,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test, vi } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 
 export const HOUR_MS = 3_600_000;
@@ -22,16 +22,15 @@ type StartNode = (t: TestContext, options: DropInOptions, max: number) => Promis
 export const userOf = ({ headers }: { headers?: Record<string, unknown> }) => String(headers?.user);
 
 async function startScene(t: TestContext) {
-  t.after(extendTimeouts());
+  t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
-  t.after(() => Promise.all([proxy.stop(), redis.stop()]));
-  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  t.onTestFinished(() => Promise.all([proxy.stop(), redis.stop()]));
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   return {
     proxy,
     createStore: () => redisStore({ url: `redis://127.0.0.1:${proxy.port}` }),
-    reports: () =>
-      mock.calls.filter((call) => /share their counts/.test(`${call.arguments[0]}`)).length,
+    reports: () => mock.calls.filter((call) => /share their counts/.test(`${call[0]}`)).length,
   };
 }
 
@@ -86,17 +85,17 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     work = async () => {},
   ) {
     const store = expressRateLimitStore(options);
-    const { mock } = t.mock.method(store, "decrement");
+    const { mock } = vi.spyOn(store, "decrement");
     const limit = rateLimit({ windowMs: HOUR_MS, max, keyGenerator: userOf, store, ...more });
     const app = express().set("env", "test").use(limit);
     app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
     const { url, close } = await listen(app);
-    t.after(() => Promise.all([close(), store.shutdown()]));
+    t.onTestFinished(() => Promise.all([close(), store.shutdown()]));
     /** Sends a request, and waits until its hit is removed. */
     async function skipped(path: string) {
       mock.resetCalls();
       assert.notEqual(await statuses(url + path, 1), "429");
-      await eventually(() => assert.equal(mock.callCount(), 1));
+      await eventually(() => assert.equal(mock.calls.length, 1));
       await mock.calls[0]!.result;
     }
     return { url, limit, skipped };
@@ -155,7 +154,7 @@ export function fastifyContract(
   async function create(t: TestContext, options: DropInOptions, settings: object) {
     const store = fastifyRateLimitStore(options);
     const app = fastify({ forceCloseConnections: true });
-    t.after(() => Promise.all([app.close(), store.close()]));
+    t.onTestFinished(() => Promise.all([app.close(), store.close()]));
     await app.register(plugin, { timeWindow: "1 hour", keyGenerator: userOf, store, ...settings });
     return { app };
   }

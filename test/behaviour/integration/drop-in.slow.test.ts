@@ -1,7 +1,6 @@
 // The drop-in stores in the real libraries: exact on several nodes with Redis, and each library's own features.
 
 import assert from "node:assert/strict";
-import { after, before, describe, type TestContext, test } from "node:test";
 import fastifyRateLimit from "@fastify/rate-limit";
 import { APP_GUARD } from "@nestjs/core";
 import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from "@nestjs/throttler";
@@ -24,6 +23,7 @@ import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import {
   createApplication,
@@ -37,7 +37,7 @@ const ok = async () => "ok";
 
 async function serve(t: TestContext, application: Parameters<typeof listen>[0]) {
   const { url, close } = await listen(application);
-  t.after(close);
+  t.onTestFinished(close);
   return `${url}/orders`;
 }
 
@@ -45,7 +45,7 @@ async function serve(t: TestContext, application: Parameters<typeof listen>[0]) 
 const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<string>> = {
   "express-rate-limit"(t, options) {
     const store = expressRateLimitStore(options);
-    t.after(store.shutdown);
+    t.onTestFinished(store.shutdown);
     const app = express()
       .set("env", "test")
       .use(rateLimit({ windowMs: CENTURY_MS, limit: 20, store }));
@@ -56,7 +56,7 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
   },
   async "@fastify/rate-limit"(t, options) {
     const store = fastifyRateLimitStore(options);
-    t.after(store.close);
+    t.onTestFinished(store.close);
     const app = Fastify();
     await app.register(fastifyRateLimit, {
       timeWindow: CENTURY_MS,
@@ -74,24 +74,24 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
       providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
     });
     const url = await serve(t, (await app.init()).getHttpServer());
-    t.after(() => app.close());
+    t.onTestFinished(() => app.close());
     return url;
   },
 };
 
 describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   let redis: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     redis = await startRedis();
   });
-  after(() => redis.stop());
+  afterAll(() => redis.stop());
 
   describe("express-rate-limit", () => expressContract({ rateLimit }));
   describe("@fastify/rate-limit", () => fastifyContract(Fastify, fastifyRateLimit));
 
   for (const [name, start] of Object.entries(NODES)) {
     test(`${name} allows exactly its limit on three nodes`, async (t) => {
-      t.after(extendTimeouts());
+      t.onTestFinished(extendTimeouts());
       const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
       const urls = [await node("a"), await node("a"), await node("a")];
       const responses = await Promise.all(
@@ -127,7 +127,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   }
 
   test("a Nest module starts again with the same storage, also beside another application", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const storage = nestThrottlerStorage({
       store: redisStore({ url: redis.url }),
       prefix: "again",
@@ -151,9 +151,9 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   });
 
   test("the first hit of a key starts its window, also after a refund and after a restart", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "first" });
-    t.after(store.shutdown);
+    t.onTestFinished(store.shutdown);
     await store.shutdown();
     store.init({ windowMs: CENTURY_MS });
     const startMs = Date.now();
@@ -168,9 +168,9 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   });
 
   test("express-rate-limit removes successful hits, reads a count and resets it", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "skip" });
-    t.after(store.shutdown);
+    t.onTestFinished(store.shutdown);
     const limit = rateLimit({
       windowMs: CENTURY_MS,
       limit: () => 2,
@@ -224,13 +224,13 @@ function compareHits(
   t: TestContext,
   start: (options: DropInOptions) => () => Promise<[unknown, unknown]>,
 ) {
-  t.mock.timers.enable({ apis: ["Date", "setInterval"], now: 1_234_567 });
+  vi.useFakeTimers({ toFake: ["Date", "setInterval", "clearInterval"], now: 1_234_567 });
   const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
   return fc.assert(
     fc.property(gaps, async (gapsMs) => {
       const hit = start({ store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }) });
       for (const gapMs of gapsMs) {
-        t.mock.timers.setTime(Date.now() + gapMs);
+        vi.setSystemTime(Date.now() + gapMs);
         assert.deepEqual(...(await hit()));
       }
     }),
@@ -369,19 +369,19 @@ test("the numbers of a host are validated, and may be digits", async () => {
 });
 
 test("two open stores with one name are reported once, but a reload and a restart are not", async (t) => {
-  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const store = memoryStore();
   asDevServer(t);
   await betterAuthStorage({ store }).close();
   const reloaded = { store, prefix: "dev", singleton: "dev" };
   for (const options of [{ store }, { store: memoryStore() }, reloaded, reloaded])
-    t.after(betterAuthStorage(options).close);
-  assert.equal(mock.callCount(), 0);
-  for (const options of [{ store }, { store }]) t.after(betterAuthStorage(options).close);
-  assert.equal(mock.callCount(), 1);
+    t.onTestFinished(betterAuthStorage(options).close);
+  assert.equal(mock.calls.length, 0);
+  for (const options of [{ store }, { store }]) t.onTestFinished(betterAuthStorage(options).close);
+  assert.equal(mock.calls.length, 1);
   process.env.NODE_ENV = "production";
-  t.after(betterAuthStorage(reloaded).close);
-  assert.equal(mock.callCount(), 2);
+  t.onTestFinished(betterAuthStorage(reloaded).close);
+  assert.equal(mock.calls.length, 2);
 });
 
 test("the storage for better-auth counts in seconds, and accepts any key and limit", async () => {

@@ -1,11 +1,11 @@
 // The memory store and a real Redis, both on a manual clock, for tests of the Store interface.
 
-import { after, before, beforeEach, describe } from "node:test";
 import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import type { StoreProtocol } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, beforeEach, describe } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome } from "../../../packages/tidegate/src/ports/store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -38,10 +38,10 @@ export function inEveryStore(name: string, tests: (key: KeyInStore) => void): vo
         clock.setUs(us);
         if (server !== undefined) await setRedisClock(server, us);
       };
-      before(async () => {
+      beforeAll(async () => {
         if (place === "Redis") server = await startRedis();
       });
-      after(() => server?.stop());
+      afterAll(() => server?.stop());
       beforeEach(async () => {
         await server?.client.flushdb();
         await setTime(START_US);

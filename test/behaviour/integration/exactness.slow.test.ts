@@ -2,10 +2,10 @@
 // requests for each limit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { showExactness } from "tidegate-test-support/exactness";
 import { withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const REQUESTS = sized(10_000, 2_000);
 

@@ -2,13 +2,13 @@
 // memory store that deletes nothing, up to the last millisecond of each count.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import type { StoreProtocol } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import type { Command, Part } from "../../../packages/tidegate/src/ports/store.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
@@ -98,7 +98,7 @@ async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknow
 
 test("no key expires early in Redis", { skip: withoutRedis }, async (context) => {
   const server = await startRedis();
-  context.after(() => server.stop());
+  context.onTestFinished(() => server.stop());
   await tellStories(openManualRedis(server, clock, "expiry"), () =>
     setRedisClock(server, clock.now()),
   );

@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { after, before, describe, test } from "node:test";
 import express, { type RequestHandler } from "express";
 import { concurrency, createLimiter, fixedWindow, type Limiter, leakyBucket } from "tidegate";
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
@@ -13,9 +12,9 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { afterAll, beforeAll, describe, test } from "vitest";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 // extendTimeouts() would also extend a turn after 200 ms, or a renewal after 1 s.
 const PACE_MS = 60;
@@ -31,10 +30,10 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   const limiters: Limiter[] = [];
   const servers: Server[] = [];
-  before(async () => {
+  beforeAll(async () => {
     redis = await startRedis();
   });
-  after(async () => {
+  afterAll(async () => {
     for (const server of servers) {
       server.closeAllConnections();
       server.close();
@@ -88,7 +87,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
   });
 
   test("permits are shared and extended, and released when the client disconnects", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     let handled = 0;
     const { urls, peek } = await serveTwice({ policy: "exports" }, (_req, res) => {

@@ -2,7 +2,6 @@
 // ignore them: they are never misread, and never an error for other requests of the same tick.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, describe, test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -17,6 +16,7 @@ import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-red
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, beforeEach, describe, test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -104,11 +104,11 @@ describe("foreign values", { skip: withoutRedis }, () => {
   const clock = createManualClock(NOW_US);
   let server: RedisServer;
   let store: StoreProtocol;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
     store = openManualRedis(server, clock, "tidegate");
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
   beforeEach(async () => {
     await server.client.flushdb();
     await setRedisClock(server, NOW_US);

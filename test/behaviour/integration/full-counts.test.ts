@@ -1,8 +1,8 @@
 // Promise 10, in memory and on Redis: windows and logs count all spent units, also beyond their limit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Limit, slidingLog, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { MAX_UNITS } from "../../../packages/tidegate/src/options/options.ts";
 import type { Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";

@@ -1,8 +1,8 @@
 // The contract of every store for grants.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, concurrency, rateLimitHeaders, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 const month = (limit: number) => [calendarWindow({ name: "month", limit, per: "month" })];

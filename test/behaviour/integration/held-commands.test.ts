@@ -1,8 +1,8 @@
 // The commands take, settle and extend for lists with units and permits, in memory and on Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type Limit, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import type { Outcome, Part } from "../../../packages/tidegate/src/ports/store.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 

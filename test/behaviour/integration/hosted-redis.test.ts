@@ -6,7 +6,6 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
-import { before, describe, mock, type TestContext, test } from "node:test";
 import { createServer } from "node:tls";
 import { createClient } from "redis";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -20,9 +19,9 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { beforeAll, describe, type TestContext, test, vi } from "vitest";
 
 const NAME = "node.tidegate.test";
 const pem = (name: string) =>
@@ -31,7 +30,7 @@ const tls = { ca: pem("ca") };
 
 async function start(t: TestContext, options?: Parameters<typeof startRedis>[0]) {
   const server = await startRedis(options);
-  t.after(server.stop);
+  t.onTestFinished(server.stop);
   return server;
 }
 
@@ -42,7 +41,7 @@ function open(t: TestContext, options: RedisStoreOptions) {
     policies: { api: { limits: [tokenBucket({ capacity: 100, refill: "100/s" })], timeout: "1s" } },
     telemetry: { onWarning: ({ message }) => void warnings.push(message) },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   const source = async (key = "ann") => (await limiter.check({ policy: "api", key })).source;
   return {
     warnings,
@@ -63,7 +62,7 @@ async function routeByName(t: TestContext, port: number): Promise<number> {
       socket.once("data", () => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
     else socket.pipe(connect(port, "127.0.0.1").on("error", () => socket.destroy())).pipe(socket);
   }).listen(0, "127.0.0.1");
-  t.after(() => proxy.close());
+  t.onTestFinished(() => proxy.close());
   await once(proxy, "listening");
   return (proxy.address() as AddressInfo).port;
 }
@@ -94,10 +93,10 @@ async function rotate({ client }: RedisServer, token: string): Promise<void> {
 const readSlowly = () =>
   new Promise<string>((resolve) => systemTimer.after(3_000, () => resolve("slow")));
 
-describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: true }, () => {
-  before(() => {
+describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: true }, () => {
+  beforeAll(() => {
     const { lookup } = dns;
-    mock.method(dns, "lookup", (host: string, ...rest: [never]) =>
+    vi.spyOn(dns, "lookup").mockImplementation((host: string, ...rest: [never]) =>
       lookup(host === NAME ? "127.0.0.1" : host, ...rest),
     );
   });
@@ -126,7 +125,7 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
     });
 
     test(`rediss${kind}:// connects although each read of the password takes 3 s`, {
-      skip: onlyLong,
+      tags: "long",
     }, async (t) => {
       const { server, url } = await startHosted(t, kind);
       await rotate(server, "slow");
@@ -135,10 +134,10 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
   }
 
   test("all shards of a Cluster connect although each read of the password takes 3 s", {
-    skip: onlyLong,
+    tags: "long",
   }, async (t) => {
     const { url, nodes, stop } = await startRedisCluster();
-    t.after(stop);
+    t.onTestFinished(stop);
     for (const node of nodes) await rotate(node, "slow");
     const { counts } = open(t, { url: url.replace("//", "//app@"), password: readSlowly });
     await Promise.all([..."abcdefghijkl"].map((key) => counts(key)));
@@ -151,7 +150,7 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
   });
 
   test("the service reads its password file anew, for both of its connections", {
-    skip: onlyLong,
+    tags: "long",
   }, async (t) => {
     const server = await start(t);
     const file = join(temporaryFolder("password"), "token");
@@ -161,7 +160,7 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrency: tr
       store: redis://app@127.0.0.1:${server.port}
       redis: { passwordFile: ${JSON.stringify(file)} }
       policies: { api: { limits: [{ algorithm: fixed-window, limit: 9, window: 1s }] } }`);
-    t.after(service.stop);
+    t.onTestFinished(service.stop);
     writeFileSync(file, "second\n");
     await rotate(server, "second");
     await eventually(async () => {

@@ -1,7 +1,6 @@
 // Hybrid accepts every algorithm. On Redis, limits that memory cannot decide stay exact beside credit.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import {
   concurrency,
   createLimiter,
@@ -16,6 +15,7 @@ import {
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 
 const bucket = tokenBucket({ name: "bucket", capacity: 10_000, refill: "1/d" });
 const log = (limit: number) => slidingLog({ limit, window: "1h" });
@@ -54,7 +54,7 @@ async function setUp(t: TestContext) {
       telemetry: { onWarning() {} },
     }),
   );
-  t.after(async () => {
+  t.onTestFinished(async () => {
     for (const node of nodes) await node.close();
     await redis.stop();
   });

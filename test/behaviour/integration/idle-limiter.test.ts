@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { describe, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, slidingWindow } from "tidegate";
 import { redisStore } from "tidegate/redis";
@@ -11,13 +10,13 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe, type TestContext, test } from "vitest";
 
 async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
   const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];
   const child = spawn(process.execPath, [...program, ...args], { timeout: 60_000 });
-  t.after(() => child.kill());
+  t.onTestFinished(() => child.kill());
   const exit = once(child, "exit");
   await Promise.race([once(child.stdout, "data"), exit]);
   await meanwhile?.();
@@ -27,14 +26,15 @@ async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknow
 
 test("on Redis", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   await runToEnd(t, [redis.url]);
   await runToEnd(t, [redis.url], () => redis.stop());
 });
 
 describe("on other stores, and in outages", {
-  concurrency: 4,
-  skip: withoutRedis || onlyLong,
+  concurrent: true,
+  tags: "long",
+  skip: withoutRedis,
 }, () => {
   for (const [name, start] of Object.entries({
     Cluster: () => startRedisCluster(),
@@ -42,7 +42,7 @@ describe("on other stores, and in outages", {
   })) {
     test(name, async (t) => {
       const redis = await start();
-      t.after(() => redis.stop());
+      t.onTestFinished(() => redis.stop());
       await runToEnd(t, [redis.url]);
     });
   }
@@ -53,7 +53,7 @@ describe("on other stores, and in outages", {
     for (const kind of ["refuse", "mute"] as const) {
       test(`${scheme}: ${kind}`, async (t) => {
         const proxy = await startFaultProxy({ target: 1 });
-        t.after(() => proxy.stop());
+        t.onTestFinished(() => proxy.stop());
         await proxy.turn({ kind });
         await runToEnd(t, [`${scheme}://127.0.0.1:${proxy.port}`]);
       });
@@ -62,12 +62,12 @@ describe("on other stores, and in outages", {
 
   test("a debt under a long limit is paid before the process ends, even beyond the limit", async (t) => {
     const redis = await startRedis();
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     const policies = patient({
       api: { limits: [slidingWindow({ limit: 1_000, window: "36500d" })] },
     });
     const limiter = createLimiter({ store: redisStore({ url: redis.url }), policies });
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/indebted-job.ts`];
     await promisify(execFile)(process.execPath, [...program, redis.url], { timeout: 60_000 });
     assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 0);

@@ -1,7 +1,7 @@
 // The options of the installed ioredis. test/outside/stores has older versions.
 
-import { describe } from "node:test";
 import { withoutRedis } from "tidegate-test-support/redis-server";
+import { describe } from "vitest";
 import { ioredisOptions } from "./ioredis-options.ts";
 
 describe("options of ioredis", { skip: withoutRedis }, () => {

@@ -1,7 +1,6 @@
 // An application's ioredis client works with each option that changes how it sends a command or reads a reply.
 
 import assert from "node:assert/strict";
-import { after, before, type TestContext, test } from "node:test";
 import type * as Ioredis from "ioredis";
 import { createLimiter, type PolicyOptions, slidingWindow, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
@@ -14,6 +13,7 @@ import {
   startRedis,
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
@@ -36,12 +36,12 @@ export function ioredisOptions(
   let Cluster: typeof Ioredis.Cluster;
   let redis: RedisServer;
   let cluster: RedisCluster;
-  after(extendTimeouts());
-  before(async () => {
+  afterAll(extendTimeouts());
+  beforeAll(async () => {
     ({ Redis, Cluster } = await load());
     [redis, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
   });
-  after(() => Promise.all([redis.stop(), cluster.stop()]));
+  afterAll(() => Promise.all([redis.stop(), cluster.stop()]));
 
   function open(
     t: TestContext,
@@ -54,12 +54,12 @@ export function ioredisOptions(
       policies: { api: patiently(api) },
       telemetry: { onWarning() {} },
     });
-    t.after(() => limiter.close().then(() => client.disconnect()));
+    t.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     return limiter;
   }
 
   const requestsOf = (t: TestContext, length: number) =>
-    Array.from({ length }, (_, index) => ({ policy: "api", key: `${t.name}:${index}` }));
+    Array.from({ length }, (_, index) => ({ policy: "api", key: `${t.task.name}:${index}` }));
 
   for (const options of OPTIONS) {
     for (const kind of ["a server", "a Cluster"]) {
@@ -121,7 +121,7 @@ export function ioredisOptions(
       const client = clusterThrough(other, proxy.port, { enableAutoPipelining, redisOptions });
       const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
       const limiter = open(t, client, { limits }, 1);
-      t.after(() => proxy.stop());
+      t.onTestFinished(() => proxy.stop());
       await limiter.ping();
       const setSlot = async (node: RedisServer, state: string, peer: RedisServer) =>
         node.client.call("CLUSTER", "SETSLOT", slot, state, await peer.client.cluster("MYID"));
@@ -198,7 +198,7 @@ export function ioredisOptions(
       const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
       const given = kind === "a wrapped client" ? wrapped(client as Ioredis.Redis) : client;
       const limiter = open(t, given, { limits: [bucket] });
-      t.after(() => proxy.stop());
+      t.onTestFinished(() => proxy.stop());
       assert.equal((await limiter.check(request)).remaining, 2);
       cuts = 1;
       const { source } = await limiter.check(request);
@@ -223,7 +223,7 @@ export function ioredisOptions(
     const client = new Redis(proxy.port);
     await client.ping();
     const limiter = open(t, client, { limits: [bucket] });
-    t.after(() => proxy.stop());
+    t.onTestFinished(() => proxy.stop());
     const request = requestsOf(t, 1)[0]!;
     assert.equal((await limiter.check(request)).source, "store");
     // So the long text does not count against the timeout of the check.
@@ -233,11 +233,9 @@ export function ioredisOptions(
   test("the reply to plain checks is packed", async (t) => {
     const client = new Redis(redis.url);
     const limiter = open(t, client, { limits: [bucket] });
-    const sent = t.mock.method(client, "sendCommand");
+    const sent = vi.spyOn(client, "sendCommand");
     await limiter.check(requestsOf(t, 1)[0]!);
-    const check = sent.mock.calls.findLast((call) =>
-      `${call.arguments[0].args[2]}`.includes(t.name),
-    );
+    const check = sent.mock.calls.findLast((call) => `${call[0].args[2]}`.includes(t.task.name));
     assert.ok(Buffer.isBuffer(await check!.result));
   });
 

@@ -1,7 +1,6 @@
 // Jobs of schedule() at shutdown and after a busy moment: the same cases for the library and for the client.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import {
   concurrency,
   createLimiter,
@@ -14,6 +13,7 @@ import {
 } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { protocolOf } from "tidegate-test-support/stores";
+import { describe, type TestContext, test } from "vitest";
 import { connect, serve, upTo } from "../../../packages/client/test/support.ts";
 import { PERMISSIONS } from "../../../packages/server/src/access/caller.ts";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
@@ -56,7 +56,7 @@ async function open(t: TestContext, kind: string) {
       telemetry,
       internal: { timer },
     });
-    t.after(() => created.close());
+    t.onTestFinished(() => created.close());
     return created;
   };
   const [limiter, other] = [create("jobs"), create("other")];

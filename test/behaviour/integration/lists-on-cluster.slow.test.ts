@@ -2,7 +2,6 @@
 
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
-import { after, before, describe, type TestContext, test } from "node:test";
 import express, { type RequestHandler } from "express";
 import { createLimiter } from "tidegate";
 import { rateLimit } from "tidegate/express";
@@ -14,20 +13,21 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
+import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }, () => {
   let cluster: RedisCluster;
-  before(async () => {
+  beforeAll(async () => {
     cluster = await startRedisCluster();
   });
-  after(() => cluster.stop());
+  afterAll(() => cluster.stop());
 
   function open(t: TestContext) {
-    const store = redisStore({ url: cluster.url, prefix: t.name });
+    const store = redisStore({ url: cluster.url, prefix: t.task.name });
     const limiter = createLimiter({ store, policies: POLICIES });
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     return limiter;
   }
 
@@ -56,7 +56,7 @@ describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }
     };
     const application = express().use(gather, limit, (_req, res) => void res.end());
     const server = application.listen(0, "127.0.0.1", 2_000);
-    t.after(() => server.close().closeAllConnections());
+    t.onTestFinished(() => server.close().closeAllConnections());
     await once(server, "listening");
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     await assertDeniedListsHurtNobody(async (keys) => {

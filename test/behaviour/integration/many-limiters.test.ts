@@ -1,7 +1,6 @@
 // An application with a limiter for each purpose, on a real Redis.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import {
   createLimiter,
   type Limiter,
@@ -14,12 +13,13 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import { describe, type TestContext, test, vi } from "vitest";
 
 const limits = [tokenBucket({ capacity: 100, refill: "1/1d" })];
 
 async function setUp(t: TestContext) {
   const redis = await startRedis();
-  t.after(redis.stop);
+  t.onTestFinished(redis.stop);
   const codes: string[] = [];
   const telemetry = { onWarning: ({ code }: { code: string }) => codes.push(code) };
   function open(
@@ -28,7 +28,7 @@ async function setUp(t: TestContext) {
   ) {
     const policies = { api: patiently({ limits, onStoreFailure: "share", ...more }) };
     const limiter = createLimiter<string>({ store, policies, telemetry, ...options });
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     return limiter;
   }
   /** A ping follows the first announcement on its connection. */
@@ -62,13 +62,13 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
     });
 
   test("report one failure once", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const { redis, codes, open } = await setUp(t);
-    const send = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));
+    const send = vi.fn((command: string, args: string[]) => redis.client.call(command, args));
     const store = redisStore({ send });
     const limiters = Array.from({ length: 8 }, () => open({ store }));
     await countAllowed(limiters, "before");
-    send.mock.mockImplementation(() => Promise.reject(new Error("no route")));
+    send.mockImplementation(() => Promise.reject(new Error("no route")));
     await Promise.all(limiters.map((limiter) => limiter.check({ policy: "api", key: "ada" })));
     await Promise.all(limiters.map((limiter) => limiter.close()));
     assert.equal(codes.filter((code) => code === "TIDEGATE_STORE_FAILED").length, 1);
@@ -87,16 +87,16 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
 
   test("further limiters on a store send nothing, and the node leaves with the last", async (t) => {
     const { redis, open, nodesOf } = await setUp(t);
-    const sent = t.mock.fn((command: string, args: string[]) => redis.client.call(command, args));
+    const sent = vi.fn((command: string, args: string[]) => redis.client.call(command, args));
     const store = redisStore({ send: sent });
     for (const _ of ["first", "again"]) {
       const first = open({ store });
       assert.equal(await nodesOf([first]), 1);
-      sent.mock.resetCalls();
+      sent.mockClear();
       const others = Array.from({ length: 200 }, () => open({ store }));
       await first.close();
       assert.equal(await nodesOf(others.slice(0, 1)), 1);
-      assert.ok(sent.mock.callCount() < 50, `${sent.mock.callCount()} commands`);
+      assert.ok(sent.mock.calls.length < 50, `${sent.mock.calls.length} commands`);
       await Promise.all(others.map((limiter) => limiter.close()));
       await eventually(async () => assert.equal(await nodesOf([]), 0));
     }
@@ -111,7 +111,7 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
   });
 
   test("with cacheDenials: false, an emptied Redis allows a denied key at once", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const { redis, open } = await setUp(t);
     const limiter = open({ store: redisStore({ url: redis.url, cacheDenials: false }) });
     for (const _ of ["first test", "next test"]) {

@@ -1,27 +1,27 @@
 // Many reservations of one key, settled in any order: memory and Redis return the same decisions, and lose no units.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type Command, InMemory } from "tidegate/internal";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 
 let server: RedisServer;
 
-before(async () => {
+beforeAll(async () => {
   if (withoutRedis === false) server = await startRedis();
 });
-after(() => server?.stop());
+afterAll(() => server?.stop());
 
 const COUNT = 300;
 
 test("memory and Redis give back the same for 300 reservations, more than are tracked one by one", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async () => {
   const clock = createManualClock();
   const redis = openManualRedis(server, clock, "many");

@@ -1,8 +1,8 @@
 // The headers of a used-up sliding limit state the time of its next unit: in memory and on a real Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { rateLimitHeaders, slidingLog, slidingWindow } from "tidegate";
+import { test } from "vitest";
 import { inEveryWorld } from "../traps/worlds.ts";
 
 const key = { policy: "api", key: "k" };

@@ -1,8 +1,8 @@
 // The takes of waiters, in memory and on Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const api = policyOf([tokenBucket({ capacity: 5, refill: "1/s" })]);

@@ -1,8 +1,8 @@
 // The contract of every store for overrides: each replaces the limit with its id, and no other.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CheckRequest, type Limiter, slidingLog, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 const per = (window: string, limit: number) => slidingLog({ limit, window });

@@ -1,7 +1,6 @@
 // An application's Redis client of any kind and version, through an outage.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type * as Ioredis from "ioredis";
 import type * as NodeRedis from "redis";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -10,6 +9,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
+import { test } from "vitest";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
@@ -99,7 +99,7 @@ export function outageContract(
       policies: { login: { limits: [tokenBucket({ capacity: 5, refill: "1/d" })], timeout: 100 } },
       telemetry: { onWarning() {} },
     });
-    t.after(() =>
+    t.onTestFinished(() =>
       limiter
         .close()
         .then(close)

@@ -1,13 +1,12 @@
 // test/outside/versions runs this contract on all kinds of clients, and on older versions.
 
-import { describe } from "node:test";
 import { Cluster, Redis } from "ioredis";
 import * as redis from "redis";
 import { withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe } from "vitest";
 import { ioredisClients, nodeRedisClients, outageContract } from "./own-client-contract.ts";
 
-describe("an application's client", { skip: onlyLong || withoutRedis, concurrency: true }, () => {
+describe("an application's client", { tags: "long", skip: withoutRedis, concurrent: true }, () => {
   outageContract("ioredis", ioredisClients({ Redis, Cluster }).server, { keyPrefix: "app:" });
   outageContract("redis", nodeRedisClients(redis).server, { keyPrefix: "app:" });
 });

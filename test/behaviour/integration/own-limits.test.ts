@@ -1,11 +1,11 @@
 // Requests with `limits` of their own, and the decisions of the parts of a list.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 
 const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
 const api = {
@@ -29,7 +29,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
   test(`${coordination}: own limits decide, and keep the count if they change`, {
     skip,
   }, async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const redis = coordination === "local" ? undefined : await startRedis();
     const limiter = createLimiter({
       ...(redis && { store: redisStore({ url: redis.url }) }),
@@ -37,7 +37,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
       defaultPolicy: "api",
       policies: { ...patient({ api }), node: { limits: FIVE, coordination: "local" } },
     });
-    context.after(() => limiter.close().then(() => redis?.stop()));
+    context.onTestFinished(() => limiter.close().then(() => redis?.stop()));
     const [small, large] = [
       { key: "ann", limits: TWO },
       { key: "ann", limits: FIVE },
@@ -64,7 +64,7 @@ test("each part has a decision while the store is down", async (context) => {
     telemetry: { onWarning() {} },
     policies: { open: { limits: FIVE }, own: { limits: TWO, onStoreFailure: "local" } },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const requests = [
     { policy: "open", key: "a" },
     { policy: "own", key: "b", cost: 2 },

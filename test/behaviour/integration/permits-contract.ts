@@ -1,10 +1,10 @@
 // The contract of every store for permits, through the calls of a limiter.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, slidingLog } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { patiently } from "tidegate-test-support/patient";
+import { test } from "vitest";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 

@@ -1,11 +1,11 @@
 // A variable that no program has expanded is rejected as a credential, wherever it comes from.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { hasPlaceholder } from "tidegate/internal/options";
 import { postgresStore } from "tidegate/postgres";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
+import { test } from "vitest";
 import { runHere } from "../../../packages/server/test/cli/support.ts";
 import { inDirectory, POLICIES } from "../../../packages/server/test/config/support.ts";
 import { gossip } from "../../../packages/tidegate/src/coordination/gossip/index.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
-import { test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 
 /** PostgreSQL's message AuthenticationCleartextPassword. */
 const ASK_FOR_PASSWORD = Buffer.from([82, 0, 0, 0, 8, 0, 0, 0, 3]);
@@ -12,10 +12,10 @@ const ASK_FOR_PASSWORD = Buffer.from([82, 0, 0, 0, 8, 0, 0, 0, 3]);
 test("a password that cannot be fetched is an outage, although fetch throws a TypeError", async (t) => {
   const server = createServer((socket) => {
     socket.on("error", () => {}).once("data", () => socket.write(ASK_FOR_PASSWORD));
-    t.after(() => socket.destroy());
+    t.onTestFinished(() => socket.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
   const { address: host, port } = server.address() as AddressInfo;
   const password = () => Promise.reject(new TypeError("fetch failed"));
   const limiter = createLimiter({
@@ -23,7 +23,7 @@ test("a password that cannot be fetched is an outage, although fetch throws a Ty
     policies: { api: { limits: [fixedWindow({ limit: 5, window: "1m" })] } },
     telemetry: { onWarning() {} },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   assert.equal((await limiter.check({ policy: "api", key: "ada" })).source, "fallback");
   await eventually(() =>
     assert.rejects(limiter.ping(), { code: "STORE_UNAVAILABLE", message: /fetch failed/ }),

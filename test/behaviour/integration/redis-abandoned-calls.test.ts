@@ -5,18 +5,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, type TestContext, test } from "vitest";
 import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
 
 const CERTIFICATE = `${import.meta.dirname}/../../fixtures/tls/certificate.pem`;
 const KEY = `${import.meta.dirname}/../../fixtures/tls/key.pem`;
 const NEVER_ANSWERED = ["BLPOP", "empty", "0"];
 
-describe("an abandoned call resets its connection", { skip: onlyLong || withoutRedis }, () => {
+describe("an abandoned call resets its connection", { tags: "long", skip: withoutRedis }, () => {
   for (const scheme of ["redis", "rediss"] as const) {
     test(`${scheme}://, and a new connection follows`, async (t) => {
       const { send, errorCodes } = await connectThroughRelay(t, scheme);
@@ -47,13 +46,13 @@ async function connectThroughRelay(t: TestContext, scheme: "redis" | "rediss") {
   const server = await startRedis({
     args: ["--tls-port", String(tlsPort), ...files, "--tls-auth-clients", "no"],
   });
-  t.after(server.stop);
+  t.onTestFinished(server.stop);
 
   const usesTls = scheme === "rediss";
   const { port, errorCodes } = await startRelay(t, usesTls ? tlsPort : server.port);
   const tls = usesTls ? { ca: readFileSync(CERTIFICATE, "utf8") } : undefined;
   const connection = connectRedis(`${scheme}://localhost:${port}`, { tls });
-  t.after(() => connection.close?.());
+  t.onTestFinished(() => connection.close?.());
 
   return { send: (command: string[]) => connection.send("", command, 1_000), errorCodes };
 }
@@ -67,7 +66,7 @@ async function startRelay(t: TestContext, targetPort: number) {
     client.on("close", () => target.destroy());
     client.pipe(target).pipe(client);
   });
-  t.after(() => relay.close());
+  t.onTestFinished(() => relay.close());
 
   await once(relay.listen(0, "127.0.0.1"), "listening");
   return { port: (relay.address() as AddressInfo).port, errorCodes };

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { describe, type TestContext, test } from "node:test";
 import { createLimiter, tokenBucket, type Warning } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
@@ -10,7 +9,7 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 
 const request = { policy: "api", key: "ann" };
@@ -18,13 +17,13 @@ const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
 
 async function startServer(t: TestContext, args: string[] = []) {
   const server = await startRedis({ args });
-  t.after(server.stop);
+  t.onTestFinished(server.stop);
   return server;
 }
 
 async function delay(t: TestContext, target: number, roundTripMs: number): Promise<string> {
   const proxy = await startFaultProxy({ target });
-  t.after(() => proxy.stop());
+  t.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "delay", ms: roundTripMs / 2 });
   return `127.0.0.1:${proxy.port}`;
 }
@@ -33,7 +32,7 @@ async function delay(t: TestContext, target: number, roundTripMs: number): Promi
 function slowDownTimers(t: TestContext): void {
   const { after } = systemTimer;
   const slowly: typeof after = (delayMs, ...rest) => after(4 * delayMs, ...rest);
-  t.mock.method(systemTimer, "after", slowly);
+  vi.spyOn(systemTimer, "after").mockImplementation(slowly);
 }
 
 function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout = "1s") {
@@ -43,12 +42,12 @@ function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout
     policies: { api: { limits, timeout } },
     telemetry: { onWarning: (warning) => void warnings.push(warning) },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   return { limiter, warnings };
 }
 
 describe("a distant Redis", { skip: withoutRedis }, () => {
-  test("decides the first check, with TLS and a password", { skip: onlyLong }, async (t) => {
+  test("decides the first check, with TLS and a password", { tags: "long" }, async (t) => {
     slowDownTimers(t);
     const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
     const port = await freePort();
@@ -67,7 +66,7 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
   });
 
   test("is reached if its first answer takes as long as through a tunnel at 270 ms", {
-    skip: onlyLong,
+    tags: "long",
   }, async (t) => {
     const { port } = await startServer(t);
     const { limiter } = open(t, { url: `redis://${await delay(t, port, 2 * 270)}` });
@@ -75,7 +74,7 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
   });
 
   test("is called far in the first warning", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const { port } = await startServer(t);
     const { limiter, warnings } = open(t, { url: `redis://${await delay(t, port, 250)}` }, "50ms");
     await eventually(() => {
@@ -87,9 +86,9 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
 
   test("gets few scripts at a start", async (t) => {
     const { url, client } = await startServer(t);
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     // After a pause of the process, the store would test its connection with further scripts.
-    t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     const { limiter } = open(t, { url });
     for (const _ of [1, 2]) await limiter.check(request);
     const calls = [...(await client.info("commandstats")).matchAll(/_eval\w*:calls=(\d+)/g)];

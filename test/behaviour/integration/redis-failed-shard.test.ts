@@ -1,7 +1,6 @@
 // One primary of a Cluster hangs or is down. The keys of the other two must not notice.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts, patient, unhurried } from "tidegate-test-support/patient";
@@ -10,7 +9,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, type TestContext, test } from "vitest";
 import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
@@ -18,11 +17,11 @@ import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts"
 const KEYS = Array.from({ length: 30 }, (_, index) => `k${index}`);
 const policies = patient({ api: { limits: [fixedWindow({ limit: 1_000, window: "1d" })] } });
 
-describe("a Cluster with a failed primary", { skip: onlyLong || withoutRedis }, () => {
+describe("a Cluster with a failed primary", { tags: "long", skip: withoutRedis }, () => {
   test("calls to a frozen primary do not cost the connections to the others", async (t) => {
     const cluster = await startCluster(t);
     const connection = connectRedis(cluster.url);
-    t.after(() => connection.close?.());
+    t.onTestFinished(() => connection.close?.());
 
     const [frozen] = cluster.nodes as [RedisServer];
     const frozenKey = KEYS.find((key) => primaryOf(slotOf(key)) === 0)!;
@@ -42,7 +41,7 @@ describe("a Cluster with a failed primary", { skip: onlyLong || withoutRedis }, 
 
   for (const down of [0, 1, 2]) {
     test(`a new limiter counts its first checks on the others while primary ${down} is down`, async (t) => {
-      t.after(extendTimeouts());
+      t.onTestFinished(extendTimeouts());
       const cluster = await startCluster(t);
       await cluster.nodes[down]!.stop();
       const healthyKeys = KEYS.filter((key) => primaryOf(slotOfKey("api", key)) !== down);
@@ -64,7 +63,7 @@ async function startCluster(t: TestContext) {
     "--cluster-node-timeout",
     "60000",
   ]);
-  t.after(cluster.stop);
+  t.onTestFinished(cluster.stop);
   return cluster;
 }
 

@@ -1,18 +1,17 @@
 // The warnings about a Redis that has lost its data, or does not save it.
 
 import assert from "node:assert/strict";
-import { after, describe, type TestContext, test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { afterAll, describe, type TestContext, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 const LOST = "TIDEGATE_STORE_LOST_DATA";
 const UNSAVED = "TIDEGATE_STORE_NOT_PERSISTENT";
@@ -21,14 +20,14 @@ const limitsOf = (window: string) => [fixedWindow({ limit: 9, window })];
 
 async function start(context: TestContext, ...args: string[]) {
   const redis = await startRedis({ args });
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   return redis;
 }
 
 /** Returns a function that inspects a Redis, and returns the codes of the new warnings. */
 async function watch(context: TestContext, url: string, window = "1h") {
   const connection = connectRedis(url);
-  context.after(() => connection.close?.());
+  context.onTestFinished(() => connection.close?.());
   await eventually(() => connection.send("", ["PING"], 1_000));
   const codes: string[] = [];
   const data = new DataWatch({
@@ -44,7 +43,7 @@ async function watch(context: TestContext, url: string, window = "1h") {
   };
 }
 
-describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
+describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
   test("each node reports a loss once, also if another one was first", async (context) => {
     const { url, client } = await start(context);
     const [one, other] = [await watch(context, url), await watch(context, url)];
@@ -88,9 +87,9 @@ describe("the data of Redis", { skip: withoutRedis, concurrency: true }, () => {
     assert.deepEqual(await inspect(), ["TIDEGATE_REDIS_EVICTS"]);
   });
 
-  test("a loss of any master of a Cluster is reported", { skip: onlyLong }, async (context) => {
+  test("a loss of any master of a Cluster is reported", { tags: "long" }, async (context) => {
     const cluster = await startRedisCluster();
-    context.after(() => cluster.stop());
+    context.onTestFinished(() => cluster.stop());
     const inspect = await watch(context, cluster.url, "1d");
     assert.deepEqual(await inspect(), [UNSAVED]);
     for (const { client } of cluster.nodes) {

@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
-import { after, describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClientPool, createSentinel } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -20,9 +19,9 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, describe, test } from "vitest";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
 import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
@@ -38,7 +37,7 @@ const STEP_MS = 50;
 let runningMs = 0;
 // biome-ignore lint/style/noRestrictedGlobals: it measures the real timers, and nothing waits for it.
 const steps = setInterval(() => (runningMs += STEP_MS), STEP_MS).unref();
-after(() => clearInterval(steps));
+afterAll(() => clearInterval(steps));
 
 const open = (store: RedisStoreOptions): Limiter =>
   createLimiter({ store: wrapStore(bareStore(protocolOf(redisStore(store)))), policies });
@@ -122,7 +121,7 @@ describe("a Redis that cannot be reached", options, () => {
 
 describe("a Redis that hangs", options, () => {
   test("under load: rejects in time, frees its memory, and runs fewer than half of the checks later", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
@@ -154,7 +153,7 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("checks beyond 100,000 waiting ones are rejected at once", { skip: onlyLong }, async () => {
+  test("checks beyond 100,000 waiting ones are rejected at once", { tags: "long" }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await unhurried(() => check(limiter));
@@ -287,7 +286,7 @@ describe("a replica", options, () => {
 
 describe("order", options, () => {
   test("a reset runs in call order with checks, also if Redis has lost the scripts", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await limiter.ping();
@@ -298,7 +297,7 @@ describe("order", options, () => {
   });
 
   test("a reset runs in call order over a pool of connections", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const server = await startRedis();
     const client = createClientPool({ url: server.url }, { minimum: 4 });
     await client.connect();
@@ -339,7 +338,7 @@ describe("a store", options, () => {
   });
 
   test("reports to the telemetry of each open limiter once", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const server = await startRedis();
     const store = redisStore({ client: server.client });
     const told: string[] = [];
@@ -361,8 +360,8 @@ describe("a store", options, () => {
     await server.stop();
   });
 
-  test("for one server of a Cluster names the remedy", { skip: onlyLong }, async (t) => {
-    t.after(extendTimeouts());
+  test("for one server of a Cluster names the remedy", { tags: "long" }, async (t) => {
+    t.onTestFinished(extendTimeouts());
     const cluster = await startRedisCluster();
     const limiters = cluster.nodes.map((node) => open({ url: node.url }));
     const asked = limiters.map((limiter) => check(limiter).catch((error: Error) => error.message));
@@ -382,7 +381,7 @@ describe("a store", options, () => {
   });
 
   test("accepts a Sentinel client of redis", async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const master = await startRedis();
     const sentinel = await startSentinel(master);
     const sentinelRootNodes = [{ host: "127.0.0.1", port: sentinel.port }];

@@ -1,13 +1,13 @@
 // A peek writes nothing to a real Redis, and the expiry of a key covers its absent limits and its block.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
 import { concurrency, slidingLog, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type StoreProtocol } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { partOf, policyOf } from "./every-store.ts";
@@ -20,14 +20,14 @@ const POLICIES = [
   { ...jobs, name: "jobs" },
 ].map((limit) => policyOf([limit]));
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 describe("peeks in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
 
   const countWrites = async () => {
     return /rdb_changes_since_last_save:(\d+)/.exec(await server.client.info("persistence"))![1];
@@ -70,7 +70,7 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
   test("a key and its log live as long as an absent limit, and as a block", async (context) => {
     const store = protocolOf(redisStore({ url: server.url, prefix: "life" }));
     store.attach(undefined);
-    context.after(() => store.detach(undefined));
+    context.onTestFinished(() => store.detach(undefined));
     await store.ping();
     const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
     const hoursOf = async (name: string) => {

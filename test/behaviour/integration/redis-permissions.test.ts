@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -18,7 +17,7 @@ import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
@@ -36,9 +35,9 @@ function documentedRules(): string[] {
 test("a Redis user with the permissions of SECURITY.md can do everything", {
   skip: withoutRedis,
 }, async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const rules = documentedRules();
   await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
   const url = redis.url.replace("redis://", "redis://tidegate:secret@");
@@ -62,7 +61,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
       },
     }),
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const key = "k";
   for (let turn = 0; turn < 5; turn += 1) {
     await limiter.check({ policy: "api", key }, { id: `${turn}` });
@@ -89,9 +88,9 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
 test("trap 24: a ping fails without a permission that the policies need", {
   skip: withoutRedis,
 }, async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const url = redis.url.replace("redis://", "redis://tidegate:secret@");
   const rules = documentedRules().filter((rule) => !/^\+(rpush|zadd)$/.test(rule));
   await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
@@ -100,7 +99,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
       store: redisStore({ url }),
       policies: { api: { limits: [limit] } },
     });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     await limiter.ping();
   };
   await ping(slidingWindow({ limit: 90, window: "1h" }));
@@ -120,7 +119,7 @@ test("a user who may check, but not count the nodes, gets one warning", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const rules = [...documentedRules(), "-zcount"];
   await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
   const warnings: string[] = [];
@@ -130,7 +129,7 @@ test("a user who may check, but not count the nodes, gets one warning", {
     policies: { api: { limits, onStoreFailure: "share", timeout: "1s" } },
     telemetry: { onWarning: ({ code, message }) => warnings.push(`${code} ${message}`) },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   await eventually(async () => {
     const [entry] = (await redis.client.call("ACL", "LOG")) as [field: "count", count: number][];
     assert.ok(entry && entry[1] >= 2, "two announcements were rejected");
@@ -141,12 +140,13 @@ test("a user who may check, but not count the nodes, gets one warning", {
 });
 
 test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   const added = /a Redis Cluster `([^`]*)`/.exec(readFileSync(SECURITY, "utf8"));
   assert.ok(added, "SECURITY.md has the commands");
   const cluster = await startRedisCluster();
-  context.after(() => cluster.stop());
+  context.onTestFinished(() => cluster.stop());
   const rules = [...documentedRules(), ...added[1]!.split(" ")];
   for (const { client } of cluster.nodes) {
     await client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
@@ -155,7 +155,7 @@ test("in a Redis Cluster the user needs the two commands that SECURITY.md adds",
     store: redisStore({ url: cluster.url.replace("://", "://tidegate:secret@") }),
     policies: { api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   await eventually(async () => {
     assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "store");
   });
@@ -183,10 +183,11 @@ test("SECURITY.md lists exactly the commands of the scripts", () => {
 });
 
 test("services with these permissions exchange changes and reports", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
   const store = redis.url.replace("redis://", "redis://tidegate:secret@");
   const [one, other] = [await startNode(context, { store }), await startNode(context, { store })];
@@ -205,7 +206,7 @@ test("an application with these permissions appears on the dashboard", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
   // The first heartbeat deletes this expired version.
   await redis.client.zadd("tidegate:{admin}:heartbeats", 1, "old");
@@ -213,7 +214,7 @@ test("an application with these permissions appears on the dashboard", {
   const dashboard = await startNode(context, { store: url, applications: true });
   const policies = { shop: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } };
   const limiter = createLimiter({ store: redisStore({ url }), policies });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   await joinDashboard(limiter);
   await eventually(() => dashboard.explain({ policy: "shop", key: "a" }));
   await limiter.close();

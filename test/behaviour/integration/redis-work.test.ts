@@ -2,7 +2,6 @@
 // clocks, and bounded logs.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, describe, test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -19,6 +18,7 @@ import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-red
 import { extendTimeouts, ignorePauses, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, beforeEach, describe, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
@@ -40,14 +40,14 @@ const policies = {
   },
 };
 
-after(extendTimeouts());
-after(ignorePauses());
+afterAll(extendTimeouts());
+afterAll(ignorePauses());
 
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
   let limiter: Limiter;
   const operations: string[] = [];
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
     limiter = createLimiter({
       store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),
@@ -59,7 +59,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     // Both scripts are loaded after this.
     await Promise.all(["log", "bucket"].map((policy) => limiter.check({ policy, key: "warm" })));
   });
-  after(async () => {
+  afterAll(async () => {
     await limiter.close();
     await server.stop();
   });
@@ -198,7 +198,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       coordination: "hybrid",
       policies: patient({ bucket: policies.bucket }),
     });
-    context.after(() => hybrid.close());
+    context.onTestFinished(() => hybrid.close());
     for (let round = 0; round < 6; round += 1) {
       for (const key of ["a", "b}%", "\0\n"]) {
         const held = await limiter.reserve({ policy: "job", key });
@@ -325,10 +325,10 @@ describe("work in Redis", { skip: withoutRedis }, () => {
 describe("work on clocks that differ", { skip: withoutRedis }, () => {
   const clock = createManualClock();
   let server: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
 
   test("a log that is emptied and refilled with the same value still expires", async () => {
     const store = openManualRedis(server, clock, "tidegate");

@@ -2,7 +2,6 @@
 // failure policy answers.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient, createClientPool, createCluster } from "redis";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -17,7 +16,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, type TestContext, test, vi } from "vitest";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
@@ -49,7 +48,7 @@ const idOf = async ({ client }: RedisServer) => String(await client.call("CLUSTE
 /** Gives a master of a Cluster a replica, until the test ends. */
 async function addReplica(master: RedisServer, context: TestContext): Promise<void> {
   const replica = await startRedis({ args: await clusterArgs() });
-  context.after(() => replica.stop());
+  context.onTestFinished(() => replica.stop());
   await meet(replica, master);
   const id = await idOf(master);
   await eventually(() => replica.client.call("CLUSTER", "REPLICATE", id));
@@ -62,9 +61,9 @@ async function sourceOf(limiter: Limiter, key = "k"): Promise<string> {
 describe("replicas: 1", { skip: withoutRedis }, () => {
   test("a replica has every count before the check is answered", async (context) => {
     const { master, replica } = await startPair();
-    context.after(() => Promise.all([master.stop(), replica.stop()]));
+    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
     const limiter = open({ url: master.url });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     const name = redisKey("tidegate", "api", "k");
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     for (let index = 0; index < 50; index += 1) {
@@ -77,16 +76,16 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
 
   test("a busy tick stays one call, because a second would wait behind the WAIT of the first", async (context) => {
     const { master, replica } = await startPair();
-    context.after(() => Promise.all([master.stop(), replica.stop()]));
-    const sent = context.mock.method(master.client, "sendCommand").mock;
+    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
+    const sent = vi.spyOn(master.client, "sendCommand").mock;
     const limiter = open({ client: master.client });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     await limiter.checkEach(requests);
     sent.resetCalls();
     await limiter.checkEach(requests);
-    const checks = sent.calls.filter((call) => `${call.arguments[0].args[2]}`.includes("{api:"));
+    const checks = sent.calls.filter((call) => `${call[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });
 
@@ -104,13 +103,13 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   };
   for (const [name, connect] of Object.entries(clients)) {
     test(`${name}: while the replica is frozen, the failure policy answers`, {
-      skip: onlyLong,
+      tags: "long",
     }, async (context) => {
       const { master, replica } = await startPair();
-      context.after(() => Promise.all([master.stop(), replica.stop()]));
+      context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
       const { options, end } = await connect(master);
       const limiter = open(options);
-      context.after(() => limiter.close().then(end));
+      context.onTestFinished(() => limiter.close().then(end));
       await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
       process.kill(replica.pid, "SIGSTOP");
       for (let index = 0; index < 10; index += 1) {
@@ -128,12 +127,12 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   // A new connection has written nothing, so Redis 8 and Valkey would confirm at once.
   test("ioredis does not repeat a WAIT on a new connection", async (context) => {
     const { master, replica } = await startPair();
-    context.after(() => Promise.all([master.stop(), replica.stop()]));
+    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
     const { options, end } = await clients.ioredis(master);
     const limiter = open(options);
-    context.after(() => limiter.close().then(end));
+    context.onTestFinished(() => limiter.close().then(end));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
-    const sent = context.mock.method(options.client, "sendCommand").mock;
+    const sent = vi.spyOn(options.client, "sendCommand").mock;
     const name = redisKey("tidegate", "api", "lost");
     process.kill(replica.pid, "SIGSTOP");
     const answer = sourceOf(limiter, "lost");
@@ -142,16 +141,16 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const source = await answer;
     process.kill(replica.pid, "SIGCONT");
     assert.equal(source, "fail-closed");
-    const waits = sent.calls.map((call) => call.arguments[0]).filter((one) => one.name === "WAIT");
+    const waits = sent.calls.map((call) => call[0]).filter((one) => one.name === "WAIT");
     assert.equal(new Set(waits).size, waits.length);
   });
 
-  test("in a Cluster, each node waits for its own replica", { skip: onlyLong }, async (context) => {
+  test("in a Cluster, each node waits for its own replica", { tags: "long" }, async (context) => {
     const cluster = await startRedisCluster(() => AT_ONCE);
-    context.after(() => cluster.stop());
+    context.onTestFinished(() => cluster.stop());
     await addReplica(cluster.nodes[0]!, context);
     const limiter = open({ url: cluster.url });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     const keys = Array.from({ length: 12 }, (_, index) => `key-${index}`);
     // The first node has the first third of the slots.
     const isFirst = (key: string) => slotOf(redisKey("tidegate", "api", key)) < 5_461;
@@ -164,14 +163,14 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   });
 
   test("a check that a Cluster redirects waits for the replica of its new node", {
-    skip: onlyLong,
+    tags: "long",
   }, async (context) => {
     const cluster = await startRedisCluster(() => AT_ONCE);
-    context.after(() => cluster.stop());
+    context.onTestFinished(() => cluster.stop());
     const [first, kept, alone] = cluster.nodes as [RedisServer, RedisServer, RedisServer];
     for (const master of [first, kept]) await addReplica(master, context);
     const limiter = open({ url: cluster.url });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
     const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`);
     const ofFirst = keys.filter((key) => slotOfKey(key) < 5_461);
@@ -197,7 +196,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
 
     // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
     const others = Array.from({ length: 16 }, () => open({ url: cluster.url }));
-    context.after(() => Promise.all(others.map((other) => other.close())));
+    context.onTestFinished(() => Promise.all(others.map((other) => other.close())));
     for (const other of others)
       await eventually(async () => assert.equal(await sourceOf(other, probes[0]), "store"));
     const key = ofFirst.pop()!;

@@ -1,8 +1,8 @@
 // Support ends a block or clears a limit, and the paid quota stays.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import type { World } from "../traps/worlds.ts";
 
 const key = { policy: "api", key: "k" };

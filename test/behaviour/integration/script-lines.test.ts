@@ -1,9 +1,9 @@
 // The readable copy of the Redis script has the lines of the script that Redis runs.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Redis } from "ioredis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { read } from "../../tidy/repository-files.ts";
 
@@ -19,7 +19,7 @@ test("the line number in an error of Redis leads to the statement that failed", 
 }, async (t) => {
   const redis = await startRedis();
   const client = new Redis(redis.url);
-  t.after(() => client.quit().then(() => redis.stop()));
+  t.onTestFinished(() => client.quit().then(() => redis.stop()));
   const error = await client.eval(SCRIPT.text, 1, "key", "no JSON").catch(String);
   const number = Number(/user_script:(\d+)/.exec(String(error))?.[1]);
   assert.match(lines[number - 1]!, /cjson\.decode\(ARGV\[1\]\)/);

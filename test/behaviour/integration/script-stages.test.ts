@@ -2,7 +2,6 @@
 // The differential test compares only answers, and replaces the expiries.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
@@ -10,6 +9,7 @@ import { nameTwins } from "tidegate-test-support/name-twins";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
@@ -59,7 +59,7 @@ function replace(text: string, old: string, by: string): string {
 
 test("both stages of the script agree", { skip: withoutRedis }, async (context) => {
   const server = await startRedis();
-  context.after(() => server.stop());
+  context.onTestFinished(() => server.stop());
   let nowUs = 1_767_225_600_000_000;
   const expire = "call('PEXPIREAT', key, lastExpiryText)";
   const both = replace(

@@ -1,6 +1,5 @@
 // Runs one contract over every store and every client.
 
-import { after } from "node:test";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { memoryStore } from "tidegate";
@@ -9,12 +8,13 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { afterAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };
 const ofClients = { skip: onlyLong || withoutRedis };
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 storeContract(
   "memory",

@@ -1,7 +1,6 @@
 // The contract of every store. Runs over memory, Redis and Redis Cluster, and over every client.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
 import {
   type CheckRequest,
   createLimiter,
@@ -15,6 +14,7 @@ import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import type { TestStore } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 import { callsContract } from "./calls-contract.ts";
 import { AGES } from "./contract-policies.ts";
@@ -62,10 +62,10 @@ export function storeContract(
     let runs = 0;
     suites += 1;
     const suite = suites;
-    before(async () => {
+    beforeAll(async () => {
       under = await open();
     });
-    after(async () => {
+    afterAll(async () => {
       await Promise.all(limiters.map((limiter) => limiter.close()));
       limiters = [];
       await under.close();

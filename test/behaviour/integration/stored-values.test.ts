@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { after, before, describe, test } from "node:test";
 import { calendarWindow, fixedWindow, leakyBucket, slidingWindow, tokenBucket } from "tidegate";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 
 const POLICIES = {
@@ -30,10 +30,10 @@ const lines = readFileSync(new URL("../../fixtures/stored-values.txt", import.me
 
 describe("the values of an earlier version", { skip: withoutRedis }, () => {
   let server: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
 
   for (const [name, limits] of Object.entries(POLICIES)) {
     test(`${name}: checks write the same bytes`, async () => {

@@ -1,8 +1,8 @@
 // The contract of every store for `thresholds`: one decision reports each crossing, whichever call makes it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { AGES, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 const thresholds = { quota: ["80%", "100%"] };

@@ -1,14 +1,13 @@
 // `usage` on a real Redis and through a service: it answers many keys at once, or rejects.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
 import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 
 const quota = { limits: [fixedWindow({ limit: 10_000, window: "36500d" })] };
@@ -44,16 +43,16 @@ async function readAll(limiter: Limiter): Promise<void> {
 
 describe("usage on Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     server = await startRedis();
   });
-  after(() => server.stop());
+  afterAll(() => server.stop());
 
   test("trap 44: 20,000 customers at once all get their answer", async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const store = redisStore({ url: server.url });
     const limiter = createLimiter({ store, policies: patient({ api: quota }) });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     await charge(limiter);
     await readAll(limiter);
   });
@@ -65,7 +64,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
       const policies = patient({ api: { ...quota, onStoreFailure } });
       return createLimiter({ store, coordination, policies, telemetry: { onWarning() {} } });
     });
-    context.after(() => Promise.all(limiters.map((one) => one.close())));
+    context.onTestFinished(() => Promise.all(limiters.map((one) => one.close())));
     const request = { policy: "api", key: "k" };
     for (const limiter of limiters) {
       await limiter.check({ ...request, cost: 10_000 });
@@ -78,12 +77,12 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
 });
 
 test("trap 44: a client reads 20,000 customers at once, and rejects without the service", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (context) => {
   const { service } = await startTestService(context, { policies: { api: quota } });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   await charge(client);
   await readAll(client);
   await service.drain();

@@ -1,7 +1,6 @@
 // `usage`, and the waits for units that are only held: in memory and on a real Redis, with a manual clock.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -13,6 +12,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { ALGORITHMS, inEveryWorld, type World } from "../traps/worlds.ts";
 
 const DAY_MS = 86_400_000;

@@ -1,7 +1,6 @@
 // The contract of every store for a limit of 0.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -11,6 +10,7 @@ import {
   slidingLog,
   slidingWindow,
 } from "tidegate";
+import { test } from "vitest";
 import { AGES, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 const IMAGES = { name: "images", unit: "images" };

@@ -1,12 +1,12 @@
 // Outgoing calls under "hybrid", which rejects block() and so cannot share a pause.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, type TestContext, test, vi } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { setUp, USER, usage } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 
@@ -24,7 +24,7 @@ async function createHybrid(t: TestContext) {
     policies,
     telemetry: { onWarning() {} },
   });
-  t.after(() => limiter.close().then(() => redis.stop()));
+  t.onTestFinished(() => limiter.close().then(() => redis.stop()));
   await eventually(() => limiter.ping());
   return limiter;
 }
@@ -44,9 +44,9 @@ describe("under hybrid", { skip: withoutRedis }, () => {
       policies,
       access: { callers: {}, anonymous: { permissions: ["check", "hold", "block"] } },
     });
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     const causes: unknown[] = [];
-    const fetch = t.mock.fn(
+    const fetch = vi.fn(
       async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } }),
     );
     const onError = (error: unknown) => causes.push((error as Error).cause);
@@ -59,7 +59,7 @@ describe("under hybrid", { skip: withoutRedis }, () => {
     });
     await limited(API);
     await limited(API);
-    assert.equal(fetch.mock.callCount(), 1);
+    assert.equal(fetch.mock.calls.length, 1);
     assert.match(causes.join(), /hybrid.*central/);
   });
 

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { createServer, type OutgoingHttpHeaders, type ServerResponse } from "node:http";
 import { Stream } from "node:stream";
 import { text } from "node:stream/consumers";
-import { describe, type TestContext, test } from "node:test";
 import OpenAI from "openai";
 import { concurrency, createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
 import { eventually } from "tidegate-test-support/eventually";
+import { describe, type TestContext, test, vi } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { CLIENTS, listen } from "../ai/clients.ts";
 
@@ -27,7 +27,7 @@ const left = (remaining: number, reset = 600) => ({
 const LIMITERS: Record<string, (t: TestContext) => Promise<() => Limiter | Promise<Limiter>>> = {
   async library(t) {
     const limiter = createLimiter({ policies });
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     return () => Object.create(limiter);
   },
   async client(t) {
@@ -51,10 +51,12 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
   const [limiter, other] = [await join(), await join()];
   const pauses: unknown[] = [];
   const { block } = limiter;
-  const blocks = t.mock.method(limiter, "block", (key: typeof KEY, duration: string) => {
-    pauses.push(Number.parseInt(duration, 10));
-    return block(key, duration);
-  });
+  const blocks = vi
+    .spyOn(limiter, "block")
+    .mockImplementation((key: typeof KEY, duration: string) => {
+      pauses.push(Number.parseInt(duration, 10));
+      return block(key, duration);
+    });
   const reports: string[] = [];
   const fetch = limitFetch({
     limiter,
@@ -84,7 +86,7 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
 }
 
 for (const kind of Object.keys(LIMITERS)) {
-  describe(`permits of limitFetch: ${kind}`, { concurrency: true }, () => {
+  describe(`permits of limitFetch: ${kind}`, { concurrent: true }, () => {
     for (const ending of ["read", "cancelled", "aborted", "cut", "never read"])
       test(`a permit is held until the body is ${ending}`, async (t) => {
         const { fetch, url, received, holds } = await setUp(t, kind, { readTimeout: "1ms" });
@@ -130,7 +132,7 @@ for (const kind of Object.keys(LIMITERS)) {
     });
   });
 
-  describe(`pauses of limitFetch: ${kind}`, { concurrency: true }, () => {
+  describe(`pauses of limitFetch: ${kind}`, { concurrent: true }, () => {
     test("all processes pause once the calls in flight use up the quota, whatever a late response says", async (t) => {
       const { fetch, url, received, other, pauses, answerAll, holds, calls } = await setUp(t, kind);
       const elsewhere = limitFetch({ limiter: other, ...KEY, maxWait: "1m" });
@@ -174,7 +176,7 @@ for (const kind of Object.keys(LIMITERS)) {
       const { fetch, url, blocks, reports, answerAll, calls } = await setUp(t, kind, {
         maxWait: "1m",
       });
-      blocks.mock.mockImplementation(() => Promise.reject(new Error("down")));
+      blocks.mockImplementation(() => Promise.reject(new Error("down")));
       answerAll(200, left(0));
       const responses = await Promise.all([1, 2, 3, 4].map(() => fetch(url)));
       assert.equal(responses[3]!.status, 429);
@@ -184,7 +186,7 @@ for (const kind of Object.keys(LIMITERS)) {
 
     test("close() ends the calls that wait in a pause of this process", async (t) => {
       const { fetch, url, blocks, answerAll, limiter } = await setUp(t, kind);
-      blocks.mock.mockImplementation(() => Promise.reject(new Error("down")));
+      blocks.mockImplementation(() => Promise.reject(new Error("down")));
       answerAll(200, left(0));
       await fetch(url);
       const rejects = () =>
@@ -207,7 +209,7 @@ for (const kind of Object.keys(LIMITERS)) {
   });
 }
 
-describe("retries of limitFetch", { concurrency: true }, () => {
+describe("retries of limitFetch", { concurrent: true }, () => {
   test("a denial without a usable time backs off, and ends with the API's response", async (t) => {
     const { fetch, url, calls, pauses, answerAll } = await setUp(t, "library");
     answerAll(429, { "Retry-After": 0 });

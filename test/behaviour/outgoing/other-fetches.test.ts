@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
-import { test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { limitFetch } from "tidegate/fetch";
+import { test, vi } from "vitest";
 
 const KEY = { policy: "api", key: "us" } as const;
 const CHAT = "https://api.example.com/v1/chat/completions";
@@ -29,10 +29,10 @@ const nodeFetch =
 
 test("both can replace the global fetch, also one around the other", async (t) => {
   const limiter = open();
-  const native = t.mock.method(globalThis, "fetch", async () => new Response(ANSWER));
+  const native = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response(ANSWER));
   globalThis.fetch = limitFetch({ limiter, ...KEY, maxWait: 0 });
   globalThis.fetch = limitModelFetch({ limiter, budgets: KEY });
-  assert.deepEqual([await (await fetch(CHAT, POST)).text(), native.mock.callCount()], [ANSWER, 1]);
+  assert.deepEqual([await (await fetch(CHAT, POST)).text(), native.mock.calls.length], [ANSWER, 1]);
 });
 
 test("limitFetch retries and passes on a response with a stream of Node", async () => {

@@ -2,11 +2,10 @@
 // meanwhile, and others repeat their calls.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Fleet, insist, startFleet } from "tidegate-test-support/fleet";
 import { type Round, race, runRounds } from "tidegate-test-support/race";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { BUDGETS } from "./policies.ts";
 
 /** After this many reservations the keys change to ones that have room. */
@@ -60,11 +59,12 @@ async function raceBudgets(fleet: Fleet, round: Round) {
 
 for (const position of ["one Redis", "a Cluster"]) {
   test(`no budget is over its limit, and each cost is charged once, to the unit, in ${position}`, {
-    skip: onlyLong || withoutRedis,
+    tags: "long",
+    skip: withoutRedis,
   }, async (t) => {
     const redis = position === "a Cluster" ? await startRedisCluster() : await startRedis();
     const fleet = await startFleet(redis);
-    t.after(() => fleet.stop().then(() => redis.stop()));
+    t.onTestFinished(() => fleet.stop().then(() => redis.stop()));
     await runRounds(fleet, 5_000, async (round) => {
       const { sums, denied } = await raceBudgets(fleet, round);
       assert.ok(denied > 0 && sums.size > 0, `${denied} denials, ${sums.size} keys`);

@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
 import { type Fleet, startFleet } from "tidegate-test-support/fleet";
@@ -15,25 +14,26 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change to ones that have room. */
 const GROUPS_EACH = 500;
 
 describe("lists over the slots of a Cluster, in 8 processes at once", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, () => {
   let cluster: RedisCluster;
   let client: Cluster;
   let fleet: Fleet;
-  before(async () => {
+  beforeAll(async () => {
     cluster = await startRedisCluster();
     client = new Cluster(cluster.nodes.map(({ port }) => ({ host: "127.0.0.1", port })));
     await once(client, "ready");
     fleet = await startFleet(cluster);
   });
-  after(async () => {
+  afterAll(async () => {
     await fleet.stop();
     client.disconnect();
     await cluster.stop();

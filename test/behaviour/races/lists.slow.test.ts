@@ -1,14 +1,13 @@
 // Eight processes send groups of checks for several policies and keys to one Redis at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
 import { type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { type Entry, Ledger } from "tidegate-test-support/ledger";
 import { type Round, race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change, so that some groups always have room and others have none. */
@@ -49,7 +48,7 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   });
 
   test("traps 2, 12: killed processes leave no limit exceeded and no key without expiry", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     await runRounds(fleet, 6_000, async (round) => {
       const { ledger } = await raceGroups(round);

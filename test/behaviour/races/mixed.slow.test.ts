@@ -1,14 +1,13 @@
 // Eight processes use both scripts on the same keys at once: plain checks, and all other calls.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
 import { type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { type Entry, Ledger } from "tidegate-test-support/ledger";
 import { type Round, race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 const PLAIN = ["user", "bucket", "endpoint", "counter", "pair"] as const;
@@ -16,7 +15,8 @@ const PLAIN = ["user", "bucket", "endpoint", "counter", "pair"] as const;
 const REQUESTS_EACH = 1_500;
 
 describe("plain checks beside groups, ids and refunds, in 8 processes at once", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, () => {
   let redis: RedisServer;
   let fleet: Fleet;

@@ -1,12 +1,11 @@
 // Permits of processes that work for longer than a ttl, or are killed. Eight processes compete for a few permits.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { nowMs } from "tidegate-test-support/units-in-redis";
+import { describe, test } from "vitest";
 import { LIMITS, TTL_MS } from "./policies.ts";
 
 const guarded = { policy: "guarded", key: "work" };
@@ -64,7 +63,7 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   }
 
   test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const workers = [0, 1, 2];
     assert.equal(workers.length, LIMITS.guarded);

@@ -1,7 +1,6 @@
 // Eight processes acquire, extend and release permits of the same keys at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
 import { eventually } from "tidegate-test-support/eventually";
 import { FLEET_SIZE, type Fleet, insist, useFleet } from "tidegate-test-support/fleet";
@@ -9,8 +8,8 @@ import { Holds } from "tidegate-test-support/holds";
 import { Ledger } from "tidegate-test-support/ledger";
 import { race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { unitsInRedis } from "tidegate-test-support/units-in-redis";
+import { describe, test } from "vitest";
 import { LIMITS, TTL_MS } from "./policies.ts";
 
 /** Adds up the unexpired permits that Redis holds. */
@@ -23,7 +22,7 @@ const HELD_NOW = `
   return units`;
 const KEYS = ["a", "b", "c", "d"];
 
-describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
+describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));

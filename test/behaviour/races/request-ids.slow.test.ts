@@ -2,21 +2,20 @@
 // Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { askFor, checkAccounts } from "tidegate-test-support/account";
 import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { type Entry, Ledger } from "tidegate-test-support/ledger";
 import { askSeveral, race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
 import { unitsInRedis } from "tidegate-test-support/units-in-redis";
+import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many requests the keys change to ones that have room. */
 const REQUESTS_EACH = 700;
 
-describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
+describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));

@@ -1,7 +1,6 @@
 // Eight processes reserve estimates of the same keys and settle them at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
 import { eventually } from "tidegate-test-support/eventually";
 import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
@@ -9,8 +8,8 @@ import { Ledger } from "tidegate-test-support/ledger";
 import { type Round, race, runRounds } from "tidegate-test-support/race";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
 import { checkEntries, nowMs, unitsInRedis } from "tidegate-test-support/units-in-redis";
+import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** The estimates of a round. */
@@ -81,7 +80,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 
   for (const kind of KINDS) {
     test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${kind.name}`, {
-      skip: onlyLong,
+      tags: "long",
     }, async () => {
       await runRounds(fleet, 5_000, async (round) => {
         const ledger = await raceReservations({ ...round, kills: 0 }, kind);
@@ -93,7 +92,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   }
 
   test("trap 2: processes killed between reserve and settle leave only their reservations", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     await runRounds(fleet, 5_000, async (round) => {
       const ledger = await raceReservations(round, FEW_KEYS);
@@ -164,7 +163,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   }
 
   test("trap 10: an expired reservation of a killed process counts in full and cannot be settled", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const ttlMs = 500;
     const key = "abandoned";

@@ -1,12 +1,12 @@
 // Eight processes spend the quotas of the same keys, by all calls that spend units.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import type { Decision } from "tidegate";
 import { FLEET_SIZE, type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { withoutRedis } from "tidegate-test-support/redis-server";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { QUOTA_UNITS } from "./policies.ts";
 
 describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {

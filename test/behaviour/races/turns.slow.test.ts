@@ -1,11 +1,11 @@
 // Trap 48: processes that wait in schedule take turns, although the one that releases a permit asks for it first.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { type Fleet, useFleet } from "tidegate-test-support/fleet";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { nowMs } from "tidegate-test-support/units-in-redis";
+import { describe, test } from "vitest";
 import { LIMITS } from "./policies.ts";
 
 /** Later jobs of the busy process. On a busy machine, a waiter may lose its position to some of them. */

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 interface FailedSeed {

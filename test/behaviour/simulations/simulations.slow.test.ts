@@ -1,9 +1,9 @@
 // Each coordination keeps its promises in random scenarios of the simulator, under all kinds of faults.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { onlyRelease, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { runSeed } from "./run-seed.ts";
 
 const SEEDS = sized(500, 8);
@@ -22,7 +22,7 @@ for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {
   });
 }
 
-test("the seeds exercised every check", { skip: onlyRelease }, () => {
+test("the seeds exercised every check", { tags: "release" }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "denials", "fairness", "answers"]) {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);

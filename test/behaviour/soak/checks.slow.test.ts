@@ -1,7 +1,7 @@
 // The checks of the soak fail if they should.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import {
   type Booking,
   findCreditExcess,

@@ -1,10 +1,9 @@
 // The shortest soak: each kind of event once. `npm run explore -- soak 30m` is the long one, which also shows leaks.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { withoutRedis } from "tidegate-test-support/redis-server";
 import { SEED } from "tidegate-test-support/seed";
-import { onlyRelease } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { soak } from "./soak.ts";
 
 const FRONTENDS = [
@@ -17,7 +16,7 @@ const FRONTENDS = [
   "client",
 ];
 
-describe("a short soak", { concurrency: true, skip: onlyRelease }, () => {
+describe("a short soak", { concurrent: true, tags: "release" }, () => {
   for (const setup of ["redis", "gossip"] as const) {
     const skip = setup === "redis" && withoutRedis;
     test(`${setup}: usage shows the callers' count after each event`, { skip }, async () => {

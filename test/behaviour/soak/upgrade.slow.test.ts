@@ -5,15 +5,14 @@ import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { beforeAll, describe, test } from "vitest";
 import { Auditor } from "./audit.ts";
 import { Nodes, POSITIONS } from "./nodes.ts";
 
@@ -61,9 +60,9 @@ async function checkViews({ running }: Nodes): Promise<void> {
   }
 }
 
-describe(`three services of ${COMMIT}`, { concurrency: true, skip: onlyRelease }, () => {
+describe(`three services of ${COMMIT}`, { concurrent: true, tags: "release" }, () => {
   let directory: string;
-  before(() => {
+  beforeAll(() => {
     // The admin client then accepts the answers of an earlier version.
     process.env.TIDEGATE_TEST_UPGRADE_FROM = COMMIT;
     directory = temporaryFolder("upgrade");
@@ -91,7 +90,7 @@ describe(`three services of ${COMMIT}`, { concurrency: true, skip: onlyRelease }
             await checkViews(nodes);
           }
         }
-        context.diagnostic(JSON.stringify(auditor.totals));
+        context.annotate(JSON.stringify(auditor.totals));
       } finally {
         await auditor?.traffic.stop();
         await nodes.stop();

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { type LookupFunction, Socket } from "node:net";
-import { mock } from "node:test";
+import { vi } from "vitest";
 import type { Scene } from "./scene.ts";
 
 /** Longer than any store waits for a connection. */
@@ -33,7 +33,7 @@ export function missFirstAddress(): void {
     const options = { host: "localhost", port, lookup, autoSelectFamilyAttemptTimeout: 10 };
     return Reflect.apply(connect, this, [options]);
   }
-  mock.method(Socket.prototype, "connect", connectByName, { times: 1 });
+  vi.spyOn(Socket.prototype, "connect").mockImplementationOnce(connectByName);
 }
 
 export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unknown>) {
@@ -44,7 +44,7 @@ export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unk
     return Reflect.apply(connect, this, args);
   }
   await new Promise(setImmediate);
-  mock.method(Socket.prototype, "connect", connectAndBlock, { times: 1 });
+  vi.spyOn(Socket.prototype, "connect").mockImplementationOnce(connectAndBlock);
   const node = scene.open();
   const [source] = await Promise.all([node.take("k"), node.limiter.ping()]);
   assert.deepEqual([source, await node.used("k")], ["store", 1]);

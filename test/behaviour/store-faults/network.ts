@@ -1,7 +1,7 @@
 // The faults of the network, for every store that has a server.
 
-import type { TestContext } from "node:test";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
+import type { TestContext } from "vitest";
 import type { Causes } from "./suite.ts";
 
 /**
@@ -21,7 +21,7 @@ export async function startNetwork(context: TestContext, target: number, commit 
       action();
     },
   });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   let { port } = proxy;
   return {
     proxy,

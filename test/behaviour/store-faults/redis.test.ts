@@ -1,11 +1,11 @@
 // The fault suite on a Redis, with the store's own connection.
 
 import { cpSync } from "node:fs";
-import { describe, type TestContext } from "node:test";
 import { redisStore } from "tidegate/redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe, type TestContext } from "vitest";
 import type { Restore } from "./faults.ts";
 import { NETWORK_CAUSES, startNetwork } from "./network.ts";
 import { REDIS_CAUSES } from "./redis-causes.ts";
@@ -17,7 +17,7 @@ async function start(context: TestContext) {
     const server = await startRedis({
       args: ["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"],
     });
-    context.after(() => server.stop());
+    context.onTestFinished(() => server.stop());
     return server;
   }
   const directory = temporaryFolder("redis");

@@ -1,9 +1,9 @@
 // Runs all faults on one store, and compares its column in docs/store-faults.md.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import type { Store } from "tidegate";
 import { extendTimeouts } from "tidegate-test-support/patient";
+import { describe, type TestContext, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { FAULTS, type Fault } from "./faults.ts";
 import { Scene } from "./scene.ts";
@@ -44,7 +44,7 @@ export function faultSuite<Site extends { createStore(): Store }>(
     if (typeof cause !== "function") return;
     const skip = (pace === "waits" || pace === "heavy") && skipSlow;
     test(`${store}: ${title}`, { skip }, async (context) => {
-      if (pace === "patient") context.after(extendTimeouts());
+      if (pace === "patient") context.onTestFinished(extendTimeouts());
       const site = await start(context);
       const scene = new Scene(site.createStore);
       await run(scene, async () => cause(site)).finally(() => scene.close());
@@ -52,7 +52,7 @@ export function faultSuite<Site extends { createStore(): Store }>(
   }
 
   for (const row of rows) if (row.pace !== "waits") add(row);
-  describe(`${store}: faults that take seconds`, { concurrency: 4 }, () => {
+  describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
     for (const row of rows) if (row.pace === "waits") add(row);
   });
 

@@ -1,8 +1,8 @@
 // Traps of counting: colliding keys, races, rejected requests, retried calls, rounding errors.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type Held, slidingLog, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 

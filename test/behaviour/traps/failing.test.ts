@@ -2,13 +2,13 @@
 // fails on command, so that a test can choose each instant.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
 import type { InternalTelemetry } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import {
   brief,
   createGuardedLimiter,
@@ -90,7 +90,7 @@ describe("a store that fails on command", () => {
   });
 
   test("trap 8: an outage of an hour with ever new keys costs one probe per backoff step, and no memory", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const { limiter, store, timer, goDown } = createGuardedLimiter(POLICIES);
     await goDown();

@@ -2,12 +2,11 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Redis } from "ioredis";
 import { FLOODS, flood } from "tidegate-test-support/floods";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import {
   createGrpcClient,
@@ -30,7 +29,7 @@ const headers = { authorization: "Bearer good" };
 
 // Anonymous clients may do more than unauthenticated ones, so they test the budget harder.
 test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const [resp, peers] = [await freePort(), await freePort()];
   const service = await startTidegate(
@@ -45,18 +44,18 @@ policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1
     undefined,
     NODE_OPTIONS,
   );
-  t.after(service.stop);
+  t.onTestFinished(service.stop);
   const { httpPort: http, grpcPort: grpc, adminPort: admin } = service;
   const openRedis = () =>
     new Redis({ port: resp, host: "127.0.0.1", password: "good", retryStrategy: () => null });
   const pooled = openRedis();
-  t.after(() => pooled.disconnect());
+  t.onTestFinished(() => pooled.disconnect());
   await pooled.ping();
   for (const [name, one] of Object.entries(FLOODS)) {
     await t.test(`${one.port}: ${name}`, async (context) => {
       const sockets = await flood(one, { http, grpc, admin, resp, peers }[one.port]);
       const [redis, channel] = [openRedis(), createGrpcClient(grpc)];
-      context.after(() => {
+      context.onTestFinished(() => {
         for (const socket of sockets) socket.destroy();
         redis.disconnect();
         channel.close();

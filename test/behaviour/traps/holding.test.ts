@@ -2,7 +2,6 @@
 // return.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { redisStore } from "tidegate/redis";
@@ -10,6 +9,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
@@ -23,7 +23,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
 }, async (context) => {
   // Only the calls to the stopped server may time out.
   const restoreTimeouts = extendTimeouts();
-  context.after(restoreTimeouts);
+  context.onTestFinished(restoreTimeouts);
   const server = await startRedis();
   const limiter = createLimiter({
     store: wrapStore(bareStore(protocolOf(redisStore({ url: server.url })))),

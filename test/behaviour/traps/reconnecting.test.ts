@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { after, describe, type TestContext, test } from "node:test";
 import { Cluster, Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
@@ -20,8 +19,8 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
-import { onlyLong } from "tidegate-test-support/size";
 import type { SharedTestStore } from "tidegate-test-support/stores";
+import { afterAll, describe, type TestContext, test, vi } from "vitest";
 import { readLogin } from "../../../packages/tidegate/src/stores/redis/connectors.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
@@ -30,7 +29,7 @@ import { createManualTimer } from "../../../packages/tidegate/test/support/manua
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { blockProcess } from "../store-faults/busy-start.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 const request = { policy: "api", key: "a" };
 
@@ -49,7 +48,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
       log: { limits: [slidingLog({ limit: 9, window: "1h" })] },
     },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const check = async (key = "a") => {
     const { source, remaining } = await limiter.check({ ...request, key });
     return `${source} ${remaining}`;
@@ -70,7 +69,7 @@ const closeOthers = ({ client }: RedisServer) => client.call("CLIENT", "KILL", "
 
 describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
   test("trap 37: a process that wakes counts its first check, with every client", {
-    skip: onlyLong,
+    tags: "long",
   }, async (context) => {
     const [server, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
     const ioredis = new Redis(server.port);
@@ -83,7 +82,7 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
       { client: ioredis },
       { client: redis },
     ].map((options, index) => open(context, { ...options, prefix: `p${index}` }));
-    context.after(async () => {
+    context.onTestFinished(async () => {
       ioredis.disconnect();
       redis.destroy();
       await Promise.all([server.stop(), cluster.stop()]);
@@ -106,8 +105,8 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const client = new Redis({ port: server.port, retryStrategy: () => 60_000 });
     const store = redisStore({ client });
     const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
-    context.after(() => limiter.close().then(() => client.disconnect()));
-    context.after(() => server.stop());
+    context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
+    context.onTestFinished(() => server.stop());
     assert.equal((await limiter.check(request)).source, "store");
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
     assert.equal((unwrapStore(store) as SharedTestStore).remote.connecting(), undefined);
@@ -116,14 +115,14 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
   test("checks wait for one attempt of an application's Cluster", async (context) => {
     const cluster = await startRedisCluster();
     // The store would take a slow tick on a busy machine for a pause of the process, and add an attempt.
-    context.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     let attempts = 0;
     const clusterRetryStrategy = () => ++attempts && 200;
     const client = new Cluster([cluster.nodes[0]!.port], { clusterRetryStrategy });
     client.on("error", () => {});
     const store = redisStore({ client });
     const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
-    context.after(() => limiter.close().then(() => client.disconnect()));
+    context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));
     const waited = lost
@@ -138,7 +137,7 @@ describe("Sentinels", { skip: withoutRedis }, () => {
   test("trap 36: the client leaves an old primary that still accepts writes", async (context) => {
     const { master, replica, sentinel, url, stop } = await startWatched(60_000);
     const { check, warnings } = open(context, { url });
-    context.after(stop);
+    context.onTestFinished(stop);
     assert.equal(await check(), "store 99");
     await eventually(async () => {
       assert.match(String(await sentinel.client.call("CLIENT", "LIST")), / sub=1 /);
@@ -166,16 +165,18 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     const client = new Redis({ lazyConnect: true });
     const address = readLogin(`redis+sentinel://127.0.0.1:${proxy.port}/main`, {});
     const warnings: string[] = [];
-    context.after(followSentinels(client, address, timer, ({ message }) => warnings.push(message)));
-    context.after(() => Promise.all([proxy.stop(), server.stop()]));
+    context.onTestFinished(
+      followSentinels(client, address, timer, ({ message }) => warnings.push(message)),
+    );
+    context.onTestFinished(() => Promise.all([proxy.stop(), server.stop()]));
     const isSubscribed = async () =>
       assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
     await eventually(isSubscribed);
     for (const _ of [1, 2, 3]) {
-      const ping = context.mock.method(Redis.prototype, "ping");
+      const ping = vi.spyOn(Redis.prototype, "ping");
       await timer.advanceMs(15_000);
       await ping.mock.calls[0]!.result;
-      ping.mock.restore();
+      ping.mockRestore();
     }
     assert.deepEqual([proxy.accepted, warnings], [1, []]);
 
@@ -202,11 +203,12 @@ describe("Sentinels", { skip: withoutRedis }, () => {
 });
 
 test("a slot that stays in migration is the reason in the log", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   const cluster = await startRedisCluster();
   const { limiter, warnings } = open(context, { url: cluster.url });
-  context.after(() => cluster.stop());
+  context.onTestFinished(() => cluster.stop());
   const slot = slotOf(redisKey("tidegate", "log", "a"));
   const place = Math.floor((3 * slot) / 16_384);
   const [from, to] = [cluster.nodes[place]!.client, cluster.nodes[(place + 1) % 3]!.client];

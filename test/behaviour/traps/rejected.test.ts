@@ -1,7 +1,6 @@
 // Traps of invalid input: unknown options, limits and costs of zero, and unusual keys.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   burst,
   calendarWindow,
@@ -16,6 +15,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { test } from "vitest";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 

@@ -4,7 +4,6 @@
 
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";
-import { describe, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, type Warning } from "tidegate";
@@ -12,7 +11,7 @@ import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, type TestContext, test } from "vitest";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "a" };
@@ -26,7 +25,7 @@ async function startGate(context: TestContext, target: number) {
     ends.add(socket.on("error", () => {}));
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  context.after(() => {
+  context.onTestFinished(() => {
     for (const end of ends) end.destroy();
     server.close();
   });
@@ -49,24 +48,24 @@ const CLIENTS: Readonly<Record<string, (port: number, context: TestContext) => R
     "url of a Cluster": (port) => ({ url: `redis+cluster://127.0.0.1:${port}` }),
     ioredis: (port, context) => {
       const client = new Redis({ port });
-      context.after(() => client.disconnect());
+      context.onTestFinished(() => client.disconnect());
       return { client };
     },
     "ioredis, connected by the first call": (port, context) => {
       const client = new Redis({ port, lazyConnect: true });
-      context.after(() => client.disconnect());
+      context.onTestFinished(() => client.disconnect());
       return { client };
     },
     "ioredis without a queue": (port, context) => {
       const client = new Redis({ port, enableOfflineQueue: false });
-      context.after(() => client.disconnect());
+      context.onTestFinished(() => client.disconnect());
       return { client };
     },
     redis: (port, context) => {
       const client = createClient({ url: `redis://127.0.0.1:${port}` });
       client.on("error", () => {});
       client.connect().catch(() => {});
-      context.after(() => client.destroy());
+      context.onTestFinished(() => client.destroy());
       return { client };
     },
   };
@@ -75,12 +74,12 @@ describe("a first check", { skip: withoutRedis }, () => {
   for (const [name, optionsOf] of Object.entries(CLIENTS)) {
     for (const coordination of ["central", "hybrid"] as const) {
       test(`trap 23: is counted after a slow connection: ${name}, ${coordination}`, {
-        skip: coordination === "hybrid" && onlyLong,
+        tags: coordination === "hybrid" ? "long" : [],
       }, async (context) => {
         const isCluster = name.includes("Cluster");
         const cluster = isCluster ? await startRedisCluster() : undefined;
         const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
-        context.after(() => (cluster ?? server).stop());
+        context.onTestFinished(() => (cluster ?? server).stop());
         // A busy machine may still time out after that. So one of several attempts must succeed.
         await eventually(async () => {
           const gate = await startGate(context, server.port);
@@ -88,7 +87,7 @@ describe("a first check", { skip: withoutRedis }, () => {
             store: redisStore(optionsOf(gate.port, context)),
             policies: { api: { limits, coordination } },
           });
-          context.after(() => limiter.close());
+          context.onTestFinished(() => limiter.close());
           const startedMs = performance.now();
           const first = Promise.all(
             [1, 2, 3].map(() => limiter.check({ ...request, key: `${gate.port}` })),
@@ -113,7 +112,7 @@ function collectWarnings(context: TestContext): Warning[] {
     warnings.push({ code, message });
   };
   process.on("warning", add);
-  context.after(() => void process.off("warning", add));
+  context.onTestFinished(() => void process.off("warning", add));
   return warnings;
 }
 
@@ -122,7 +121,7 @@ describe("a library without access to Redis", { skip: withoutRedis }, () => {
     const warnings = collectWarnings(context);
     const url = `redis://127.0.0.1:${await freePort()}`;
     const limiter = createLimiter({ store: redisStore({ url }), policies: { api: { limits } } });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     await limiter.check(request);
     await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* URL/));
   });

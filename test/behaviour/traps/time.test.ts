@@ -1,8 +1,8 @@
 // Traps of time and change: clock steps, unstable times, reloaded limits, and denials that outlive them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, type Limit } from "tidegate";
+import { test } from "vitest";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 

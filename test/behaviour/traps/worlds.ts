@@ -1,7 +1,6 @@
 // Limiters in memory and on a real Redis, both on a manual clock. The simulator has no real Redis, and these tests need
 // to choose calls and instants.
 
-import { after, before, describe } from "node:test";
 import {
   calendarWindow,
   createLimiter,
@@ -24,6 +23,7 @@ import {
   type StoreProtocol,
   type TestStore,
 } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, describe } from "vitest";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import {
   createServerClock,
@@ -54,11 +54,11 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
     const clock = createServerClock();
     let server: RedisServer;
     let opened = 0;
-    before(async () => {
+    beforeAll(async () => {
       server = await startRedis();
       await setRedisClock(server, clock.now());
     });
-    after(() => server.stop());
+    afterAll(() => server.stop());
     const stores = () => {
       opened += 1;
       return bareStore(openManualRedis(server, clock, `world${opened}`));

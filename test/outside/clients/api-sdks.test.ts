@@ -5,10 +5,9 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
-import { describe, type TestContext, test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
-import { onlyRelease } from "tidegate-test-support/size";
+import { describe, type TestContext, test } from "vitest";
 import { install } from "../versions/install.ts";
 import { TLS_FILES } from "./addresses.ts";
 import { startProxies } from "./proxies.ts";
@@ -84,14 +83,14 @@ async function start(t: TestContext, denials: number, options: Partial<LimitFetc
   await once(server, "listening");
   const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
   const limiter = createLimiter<string>({ policies: { api: { limits } } });
-  t.after(() => server.close().closeAllConnections());
-  t.after(() => limiter.close());
+  t.onTestFinished(() => server.close().closeAllConnections());
+  t.onTestFinished(() => limiter.close());
   const { port } = server.address() as AddressInfo;
   const send = limitFetch({ limiter, ...KEY, ...options });
   return { calls, limiter, port, send, url: `http://127.0.0.1:${port}` };
 }
 
-describe("limitFetch with real clients", { skip: onlyRelease }, () => {
+describe("limitFetch with real clients", { tags: "release" }, () => {
   const project = install(...Object.keys(SDKS), ...FETCHES, FORM_DATA);
   const load = (name: string) => project.require(name.replace(/@[\d.]+$/, ""));
 
@@ -134,7 +133,7 @@ describe("limitFetch with real clients", { skip: onlyRelease }, () => {
   test("with deniedStatus, all calls get through the limit_req of nginx", async (t) => {
     const { calls, send, port } = await start(t, 0, { deniedStatus: 503, retries: 5 });
     const proxies = await startProxies(port, TLS_FILES);
-    t.after(proxies.stop);
+    t.onTestFinished(proxies.stop);
     await Promise.all([1, 2, 3].map(() => send(`${proxies.urls.nginx}/limited/`, POST)));
     assert.deepEqual(calls, [200, 200, 200]);
   });

@@ -5,8 +5,8 @@ import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
-import { after, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { afterAll, test } from "vitest";
 import { parse } from "yaml";
 import { read } from "../../tidy/repository-files.ts";
 import { startAddresses, TLS_FILES } from "./addresses.ts";
@@ -38,7 +38,7 @@ const table: { policies: Fields; callers: Fields; cases: Record<string, Step[]> 
   { merge: true },
 );
 const drivers = startDrivers();
-after(() => {
+afterAll(() => {
   for (const driver of drivers) driver.stop();
 });
 // Each client has its own copy of each policy.
@@ -53,7 +53,7 @@ const addresses = await startAddresses({
   policies: Object.fromEntries(policies),
   access: { callers: Object.fromEntries(callers) },
 });
-after(() => addresses.close());
+afterAll(() => addresses.close());
 
 for (const [name, steps] of Object.entries(table.cases)) {
   test(name, async (t) => {

@@ -4,12 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { test } from "node:test";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const PACKAGES = "celery==5.7.0 dramatiq==2.2.1 redis==8.2.1 requests==2.34.2";
@@ -45,11 +44,11 @@ const INTERRUPTIONS = {
 
 test(
   "workers pause after a 429, tasks outlast a long denial, and an interrupted task releases its permit",
-  { skip: onlyRelease },
+  { tags: "release" },
   (t) =>
     followPage("docs/recipes/celery.md", async (terminal, block) => {
       const redis = await startRedis();
-      t.after(() => redis.stop());
+      t.onTestFinished(() => redis.stop());
       terminal.ports[6379] = redis.port;
       await terminal.run(`python3 -m pip install --quiet --target packages ${PACKAGES}`);
       await terminal.write(
@@ -70,7 +69,7 @@ test(
         url: `http://127.0.0.1:${terminal.ports[8080]}`,
         timeout: "20s",
       });
-      t.after(() => client.close());
+      t.onTestFinished(() => client.close());
       const run = (code: string) =>
         terminal.run(`${python} -c "import actors, crm, tasks; ${code}"`);
       const calls: string[] = [];
@@ -80,7 +79,7 @@ test(
           .writeHead(request.url === "/ok" ? 200 : 429, { "retry-after": calls.at(-1) })
           .end();
       }).listen(0, "127.0.0.1");
-      t.after(() => api.close());
+      t.onTestFinished(() => api.close());
       await once(api, "listening");
       const url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`;
 

@@ -2,8 +2,8 @@
 // are built from the schemas, so a new field is tested as soon as it is declared.
 
 import assert from "node:assert/strict";
-import { after, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
+import { afterAll, type TestContext, test } from "vitest";
 import * as results from "../../../packages/server/src/calls/results.ts";
 import { startRespServer } from "../../../packages/server/src/frontends/resp/resp-server.ts";
 import {
@@ -123,7 +123,7 @@ test("every field arrives over the Redis protocol, in the order of its page", as
   const port = { name: "RESP", setting: "resp.port", host: "127.0.0.1", port: 0 };
   const server = await startRespServer(options, port, undefined);
   const redis = new Redis(server.address!);
-  context.after(() => redis.quit().then(() => server.drain?.(0)));
+  context.onTestFinished(() => redis.quit().then(() => server.drain?.(0)));
   const rows = read("docs/redis-protocol.md").match(/^\| \d.*?\|.*?\|/gm)!;
   const names = rows.join().match(/\w+(?=`)/g)!;
   async function ask(call: Call) {
@@ -142,7 +142,7 @@ const OMITTED_IF_THIN = {
 };
 
 const drivers = startDrivers();
-after(() => {
+afterAll(() => {
   for (const driver of drivers) driver.stop();
 });
 

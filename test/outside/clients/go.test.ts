@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { followPage } from "tidegate-test-support/follow-page";
 import { runInModule } from "tidegate-test-support/go";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const CONFIGURATION = `
@@ -61,7 +61,7 @@ test("the Go client passes gofmt and go vet", async () => {
 for (const target of ["./...", "-race ."])
   test(`the Go client passes go test ${target}`, async (t) => {
     const service = await startTidegate(CONFIGURATION);
-    t.after(() => service.stop());
+    t.onTestFinished(() => service.stop());
     const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
     await run(`go test -count=1 -vet=off ${target}`, variables);
   });

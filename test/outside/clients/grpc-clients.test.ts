@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { after, before, test } from "node:test";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, test } from "vitest";
 
 const CONFIGURATION = `
 policies:
@@ -15,11 +15,11 @@ const CHECK = "tidegate.v1.RateLimiter/CheckLimit";
 
 let service: TidegateProcess | undefined;
 let address = "";
-before(async () => {
+beforeAll(async () => {
   service = await startTidegate(CONFIGURATION);
   address = `127.0.0.1:${service.grpcPort}`;
 });
-after(() => service?.stop());
+afterAll(() => service?.stop());
 
 function run(program: string, ...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(program, args, { encoding: "utf8" });

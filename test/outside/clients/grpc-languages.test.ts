@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { test } from "node:test";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 
@@ -43,7 +43,7 @@ function keysIn(line: string): string[] {
 for (const [language, [program, file]] of Object.entries(CLIENTS)) {
   test(`a client in ${language} gets the answer to each call`, async (context) => {
     const service = await startTidegate(CONFIGURATION);
-    context.after(() => service.stop());
+    context.onTestFinished(() => service.stop());
     const keys = Array.from({ length: 1_000 }, (_, index) => `${index}`.padEnd(1_000, "-"));
     const calls = [
       // More than HTTP/2 lets either side send before the other has read.

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 
 const YAML =
   "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
@@ -20,7 +20,7 @@ for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
   test(`the example in ${language} is allowed once, and then denied`, async (t) => {
     const service = await startTidegate(YAML);
     const cwd = temporaryFolder("language");
-    t.after(() => service.stop());
+    t.onTestFinished(() => service.stop());
     cpSync("packages/server/proto", join(cwd, "proto"), { recursive: true });
     if (language !== "curl") cpSync(`examples/${language}`, cwd, { recursive: true });
     const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(

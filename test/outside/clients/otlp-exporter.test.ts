@@ -2,13 +2,12 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { type handleUnaryCall, Server, ServerCredentials } from "@grpc/grpc-js";
 import { createLimiter, type Decision, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/grpc";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 
 const run = promisify(execFile);
 const EXPORT = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -30,7 +29,7 @@ except grpc.RpcError as error:
 `;
 
 test("an exporter waits as told, and the status has the same wait", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (t) => {
   const folder = temporaryFolder("otlp");
   const exporter = "opentelemetry-exporter-otlp-proto-grpc==1.46.2";
@@ -53,7 +52,7 @@ test("an exporter waits as told, and the status has the same wait", {
     "127.0.0.1:0",
     ServerCredentials.createInsecure(),
   );
-  t.after(() => server.forceShutdown());
+  t.onTestFinished(() => server.forceShutdown());
   const env = { ...process.env, PYTHONPATH: folder };
   const { stdout } = await run("python3", ["-c", PROGRAM, `127.0.0.1:${port}`], { env });
   assert.equal(stdout, `SUCCESS SUCCESS\n8 True True\n${denials.pop()!.retryAfterMs}\n`);

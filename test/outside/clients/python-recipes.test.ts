@@ -1,8 +1,8 @@
 // Follows the recipes for Python word for word, and the part of its page about Django.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { followPage } from "tidegate-test-support/follow-page";
+import { test } from "vitest";
 import { PYTHON } from "./drivers.ts";
 
 const python = PYTHON.map((word) => `'${word}'`).join(" ");

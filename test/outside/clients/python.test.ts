@@ -5,12 +5,12 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { after, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { freePort } from "tidegate-test-support/free-port";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { afterAll, describe, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { PYTHON } from "./drivers.ts";
 
@@ -24,7 +24,7 @@ policies:
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
   queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
 `);
-after(() => service.stop());
+afterAll(() => service.stop());
 const [program, ...python] = PYTHON as [string, ...string[]];
 const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
 
@@ -36,7 +36,7 @@ async function run(folder: string, ...command: string[]): Promise<void> {
 }
 
 // The installation of the page waits for the network, so the others run meanwhile.
-describe("the Python client", { concurrency: 2 }, () => {
+describe("the Python client", { concurrent: true }, () => {
   test("docs/start/python.md leads to a 429", () =>
     followPage("docs/start/python.md", async (terminal, block) => {
       // Only the packages of the page, without the time to compile all their modules.
@@ -87,7 +87,7 @@ describe("the Python client", { concurrency: 2 }, () => {
       cwd: import.meta.dirname,
       env,
     });
-    t.after(() => server.kill());
+    t.onTestFinished(() => server.kill());
     let log = "";
     server.stderr.on("data", (text) => (log += text));
     await eventually(() => assert.match(log, /Listening/));

@@ -5,12 +5,12 @@ import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { before, test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { beforeAll, test } from "vitest";
 
 const TOKEN = "a-token-for-the-redis-clients";
 const HASH = createHash("sha256").update(TOKEN).digest("hex");
@@ -30,7 +30,7 @@ const programs = blocks.filter(({ flags }) => flags.test?.includes("redis-client
 const cwd = temporaryFolder("redis-clients");
 const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { cwd });
 
-before(async () => {
+beforeAll(async () => {
   assert.equal(programs.length, CLIENTS.length);
   writeFileSync(
     join(cwd, "go.mod"),
@@ -46,7 +46,7 @@ for (const [index, [name, [program, ...args], file, decisions]] of CLIENTS.entri
       const service = await startTidegate(
         `${blocks[0]!.code.replace("8084", port)}\n${hasToken ? ACCESS : ""}`,
       );
-      context.after(() => service.stop());
+      context.onTestFinished(() => service.stop());
       const address = `${hasToken ? `:${TOKEN}@` : ""}127.0.0.1:${port}`;
       writeFileSync(join(cwd, file), programs[index]!.code.replace("127.0.0.1:8084", address));
       const { stdout } = await run(program, ...args, file);

@@ -1,7 +1,6 @@
 // docs/coming-from/bottleneck.md, beside Bottleneck. Both get the same jobs, and the tests compare when they start.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import {
@@ -29,6 +28,7 @@ import {
   sharedLimiterOf,
   usePackages,
 } from "tidegate-test-support/side-by-side";
+import { type TestContext, vi } from "vitest";
 
 const { createBottleneck } = await importWrapper("docs/coming-from/bottleneck.md");
 const require = usePackages("bottleneck@2.19.5");
@@ -75,7 +75,7 @@ test("the wrapper starts its jobs at the same times, under random options", asyn
       createBottleneck(options).schedule,
     ]);
     assert.deepEqual([own, own!.length], [old, 8], JSON.stringify([options, workMs]));
-    t.mock.timers.reset();
+    vi.useRealTimers();
   }
   assert.throws(() => createBottleneck({ minTime: 1, reservoir: 0 }), /reservoir/);
 });
@@ -88,14 +88,14 @@ test("in an outage, neither the wrapper nor the original starts a job", async (t
     () => {},
   );
   const own = createBottleneck({ minTime: 1, store: redisStore({ url: redis.url }) });
-  t.after(() => old.disconnect(false));
-  const work = t.mock.fn(async () => {});
+  t.onTestFinished(() => old.disconnect(false));
+  const work = vi.fn(async () => {});
   await Promise.all([old.schedule(work), own.schedule(work)]);
   await redis.stop();
   const waiting = assert.rejects(own.schedule(work), /closed/);
   await assert.rejects(old.schedule(work));
   await Promise.all([own.stop(), waiting]);
-  assert.equal(work.mock.callCount(), 2);
+  assert.equal(work.mock.calls.length, 2);
 });
 
 row("`minTime: 100`", async (t) => {
@@ -175,7 +175,7 @@ row('`datastore: "ioredis"`', async (t) => {
   const bottlenecks = [0, 1].map(() => bottleneck({ ...options, reservoir: 2 }));
   const limits = [slidingLog({ limit: 2, window: "1h" })];
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits }));
-  t.after(async () => {
+  t.onTestFinished(async () => {
     await Promise.all(bottlenecks.map((one) => one.disconnect()));
     await redis.stop();
   });

@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { dirname, join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { inTurn } from "tidegate-test-support/side-by-side";
+import { type TestContext, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
 
@@ -56,7 +56,7 @@ interface Status {
 /** Starts both services on one Redis. Returns their addresses, the original's first. */
 async function startBoth(t: TestContext) {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const variables = {
     REDIS_SOCKET_TYPE: "tcp",
     REDIS_URL: `127.0.0.1:${redis.port}`,
@@ -81,7 +81,7 @@ async function startBoth(t: TestContext) {
     DEBUG_PORT,
   };
   const original = spawn("service_cmd", { env, stdio: "ignore" });
-  t.after(() => original.kill("SIGKILL"));
+  t.onTestFinished(() => original.kill("SIGKILL"));
   const urls = [`http://127.0.0.1:${PORT}`, own.url("http")];
   const health = () => inTurn(urls, async (url) => (await fetch(`${url}/healthcheck`)).status);
   await eventually(async () => assert.deepEqual(await health(), [200, 200]));

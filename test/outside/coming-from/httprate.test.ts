@@ -1,9 +1,9 @@
 // Runs the rows of docs/coming-from/httprate.md beside httprate.
 
-import { test } from "node:test";
 import { followPage } from "tidegate-test-support/follow-page";
 import { runInModule } from "tidegate-test-support/go";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 
 const MORE = `
   brief: { limits: [{ algorithm: sliding-window, limit: 2, window: 1s }] }
@@ -12,7 +12,7 @@ const MORE = `
 test("the claims about httprate hold", (t) =>
   followPage("docs/coming-from/httprate.md", async (_terminal, block) => {
     const service = await startTidegate(block("policies:") + MORE);
-    t.after(() => service.stop());
+    t.onTestFinished(() => service.stop());
     const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
     await runInModule(
       "test/outside/coming-from/httprate",

@@ -2,10 +2,10 @@
 
 import { execFile } from "node:child_process";
 import { join } from "node:path";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { PYTHON } from "../clients/drivers.ts";
 
 const MORE = `
@@ -15,7 +15,7 @@ const MORE = `
 test("the claims about slowapi and Django REST framework hold", (t) =>
   followPage("docs/coming-from/slowapi.md", async (_terminal, block) => {
     const service = await startTidegate(block("policies:") + MORE);
-    t.after(() => service.stop());
+    t.onTestFinished(() => service.stop());
     const [program, ...rest] = PYTHON;
     const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
     // With -P, the file does not hide the package of its name.

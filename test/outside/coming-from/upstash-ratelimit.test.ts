@@ -1,7 +1,6 @@
 // docs/coming-from/upstash-ratelimit.md, beside @upstash/ratelimit with its own client and scripts on a real Redis.
 
 import assert from "node:assert/strict";
-import { after, before, beforeEach, type TestContext, test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
@@ -16,6 +15,7 @@ import {
   sharedLimiterOf,
   usePackages,
 } from "tidegate-test-support/side-by-side";
+import { afterAll, beforeAll, beforeEach, type TestContext, test, vi } from "vitest";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
 
@@ -29,7 +29,7 @@ const row = rowsOf("docs/coming-from/upstash-ratelimit.md", [
 
 let redis: RedisServer;
 let front: Awaited<ReturnType<typeof startRestFront>>;
-before(async () => {
+beforeAll(async () => {
   redis = await startRedis();
   // Only the Redis of Upstash has this flag of scripts.
   const plain = (arg: unknown) => String(arg).replace("#!lua flags=allow-key-locking", "");
@@ -37,7 +37,7 @@ before(async () => {
   front = await startRestFront({ client: { call } } as never);
 });
 beforeEach(() => redis.client.flushall());
-after(() => Promise.all([front.stop(), redis.stop()]));
+afterAll(() => Promise.all([front.stop(), redis.stop()]));
 
 function clientOf(port: number) {
   const options = {
@@ -80,7 +80,7 @@ async function compare(
     const own = await (cost < 0 ? limiter.refund : limiter.check)({ ...ADA, cost: Math.abs(cost) });
     return [success ? remaining : "no", own.allowed ? own.remaining : "no"];
   });
-  t.mock.timers.reset();
+  vi.useRealTimers();
   await redis.client.flushall();
   return [0, 1].map((side) => pairs.map((pair) => pair[side]));
 }
@@ -158,7 +158,7 @@ test("on random histories, the wrapper's fixed window is the same, and the other
 
 test("the wrapper has the calls of the original on Redis, and its answers in an outage", async (t) => {
   const silent = await startRestFront({ client: { call: () => new Promise(() => {}) } } as never);
-  t.after(() => silent.stop());
+  t.onTestFinished(() => silent.stop());
   for (const algorithm of ["fixedWindow", "slidingWindow", "tokenBucket"]) {
     const rule: [string, ...unknown[]] = [algorithm, 10, "10000 d", 10];
     for (const side of [undefined, wrapper]) {
@@ -265,13 +265,13 @@ row("`timeout`, 5 s by default", async (t) => {
   const { Ratelimit } = require("@upstash/ratelimit");
   const silent = { evalsha: () => new Promise(() => {}) };
   const old = new Ratelimit({ redis: silent, limiter: Ratelimit.fixedWindow(10, "10 s") });
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const answer = old.limit("ada");
-  t.mock.timers.tick(4_999);
+  vi.advanceTimersByTime(4_999);
   assert.equal(await Promise.race([answer, settled()]), undefined);
-  t.mock.timers.tick(1);
+  vi.advanceTimersByTime(1);
   const { success, reason } = await answer;
-  t.mock.timers.reset();
+  vi.useRealTimers();
   const limiter = sharedLimiterOf(t, `redis://127.0.0.1:${await freePort()}`, { limits: [TEN] });
   const { allowed, source } = await limiter.check(ADA);
   assert.deepEqual(

@@ -3,13 +3,12 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { freePort } from "tidegate-test-support/free-port";
 import { packPackages } from "tidegate-test-support/packed";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
@@ -23,11 +22,11 @@ const ask = async (port: number, user: string) => {
 
 test(
   "an attacker is blocked on the dashboard, also after a deployment without it",
-  { skip: onlyRelease, timeout: 900_000 },
+  { tags: "release", timeout: 900_000 },
   (t) =>
     followPage("docs/start/dashboard.md", async (terminal, block) => {
       const redis = await startRedis();
-      t.after(redis.stop);
+      t.onTestFinished(redis.stop);
       terminal.ports["6379"] = redis.port;
       const tarballs = await packPackages(terminal.directory, PACKAGES);
       const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
@@ -14,6 +13,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startDashboard, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/dashboard.md", import.meta.url), "utf8");
@@ -28,7 +28,7 @@ async function joinBlog(t: TestContext, url: string) {
     store: redisStore({ url, prefix: "shop" }),
     policies: { login: { limits: [tokenBucket({ capacity: 9, refill: "1/m" })] } },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   await joinDashboard(limiter, { name: "blog" });
   return limiter;
 }
@@ -51,7 +51,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
       api: { limits: [tokenBucket({ capacity: 3, refill: "1/d" })], coordination: "local" },
     },
   });
-  t.after(async () => {
+  t.onTestFinished(async () => {
     running.child.kill();
     await limiter.close();
     await redis.stop();
@@ -120,7 +120,7 @@ test("the banner lists only the callers that can use the dashboard", async (t) =
   const line = `${COMMAND} ${redis.url} --port ${await freePort()} --banner`;
   const env = { ...process.env, TIDEGATE_ADMIN_TOKEN: "0123456789abcdef".repeat(3) };
   const child = execFile(process.execPath, [TIDEGATE_COMMAND, ...line.split(" ")], { env });
-  t.after(() => {
+  t.onTestFinished(() => {
     child.kill();
     return redis.stop();
   });
@@ -133,14 +133,14 @@ test("if Redis is a full cache, the dashboard says why denials are missing", asy
   const redis = await startRedis({
     args: ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"],
   });
-  t.after(redis.stop);
+  t.onTestFinished(redis.stop);
   for (let page = 0; page < 200; page += 1)
     await redis.client.set(`page:${page}`, "x".repeat(50_000));
   const job = await joinBlog(t, redis.url);
   for (let sent = 0; sent < 29; sent += 1) await job.check({ policy: "login", key: "eve" });
   await job.close();
   const dashboard = await startDashboard(`{ store: "${redis.url}", redis: { prefix: shop } }`, []);
-  t.after(dashboard.stop);
+  t.onTestFinished(dashboard.stop);
   const page = await openDashboard(t, dashboard);
   for (const path of ["", "key?policy=login&key=eve"]) {
     await visit(page, path);

@@ -2,11 +2,11 @@
 // violations of the content security policy, and on any request to another host.
 
 import assert from "node:assert/strict";
-import { after, type TestContext } from "node:test";
 import axe from "axe-core";
 import type { Locator, Page } from "playwright-core";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, type TestContext } from "vitest";
 
 /** No unit comes back during a test. */
 export const POLICIES = `
@@ -17,11 +17,11 @@ policies:
 `;
 
 export const browser = await launchChromium();
-after(() => browser.close());
+afterAll(() => browser.close());
 
 export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {
   const node = await startTidegate(yaml);
-  t.after(async () => {
+  t.onTestFinished(async () => {
     // An open page would log the end of the service as an error.
     await Promise.all(browser.contexts().map((context) => context.close()));
     await node.stop();
@@ -49,7 +49,7 @@ export async function openDashboard(
     const isRejection = message.location().url.startsWith(`${base}admin/v1/`);
     if (message.type() === "error" && !isRejection) problems.push(message.text());
   });
-  t.after(async () => {
+  t.onTestFinished(async () => {
     await page.close();
     assert.deepEqual(problems, []);
   });

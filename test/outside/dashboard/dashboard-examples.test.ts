@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { runHere, start } from "../../../packages/server/test/cli/support.ts";
 import { openDashboard, POLICIES, press, save, see, startNode } from "./dashboard-browser.ts";
 
@@ -17,7 +17,7 @@ test("a policy is labelled as an example until there is a configuration file", a
     TIDEGATE_ADMIN_PORT: "0",
   };
   const service = start(["serve", "--banner"], { directory, environment });
-  t.after(async () => {
+  t.onTestFinished(async () => {
     await page?.close();
     service.child.kill("SIGKILL");
     await service.ended;

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import { at, createClock, startRecording } from "../../../packages/control/test/history/support.ts";
 import {
   admin,
@@ -34,7 +34,7 @@ const card = (page: Page, name: string) =>
 async function recordDay(t: TestContext) {
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
-  t.after(() => proxy.stop().then(redis.stop));
+  t.onTestFinished(() => proxy.stop().then(redis.stop));
   const { timers, jump } = createClock(at("09:00", 1));
   const daily = { name: "daily", algorithm: "sliding-log", limit: 500, window: "1d" } as const;
   const policies = {
@@ -74,7 +74,7 @@ async function recordDay(t: TestContext) {
 test("three clicks find who was denied at 03:00, by which limit, and whether Redis was down", async (t) => {
   let page: Page;
   // An open page would log the end of the service as an error.
-  t.after(() => page?.close());
+  t.onTestFinished(() => page?.close());
   const node = await recordDay(t);
   page = await openDashboard(t, { adminPort: node.service.addresses.admin.port }, "", at("09:05"));
   await page.getByRole("link", { name: "24h" }).click();
@@ -117,7 +117,7 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
 
 test("a first visit fills the chart with the traffic so far, and leads with numbers on a phone", async (t) => {
   let page: Page;
-  t.after(() => page?.close());
+  t.onTestFinished(() => page?.close());
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "sliding-log", limit: 3, window: "1d" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
@@ -149,7 +149,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
 
 test("steady traffic is a level line up to now, and a bucket shows its sustained rate", async (t) => {
   let page: Page;
-  t.after(() => page?.close());
+  t.onTestFinished(() => page?.close());
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);

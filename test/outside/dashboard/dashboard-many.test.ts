@@ -1,7 +1,7 @@
 // The dashboard of a service with 100,000 overrides, in Chromium.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { openDashboard, press, save, see, startNode, visit } from "./dashboard-browser.ts";
 
 const LIMITS = "[{ algorithm: token-bucket, capacity: 3, refill: 1/d }]";

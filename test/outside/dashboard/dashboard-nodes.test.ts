@@ -1,10 +1,10 @@
 // The dashboard with several nodes, and while Redis is down.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import {
   admin,
   assertUsable,
@@ -26,7 +26,7 @@ const onRedis = (url: string) => `${POLICIES}    timeout: 1s\nstore: ${url}\n`;
 const FILES = {
   async "one Redis"(t: TestContext) {
     const redis = await startRedis();
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     return Array<string>(3).fill(onRedis(redis.url));
   },
   async gossip() {
@@ -75,7 +75,7 @@ for (const [name, createFiles] of Object.entries(FILES)) {
 
 test("while Redis is down, a warning is on top and a rejected form can be sent again", async (t) => {
   let redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const node = await startNode(t, onRedis(redis.url));
   await eventually(async () => assert.equal((await check(node, "spent")).allowed, false));
   await redis.stop();
@@ -96,7 +96,7 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
 
 test("in an outage, the other node is unknown, and the warning links to its policy and time", async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const login =
     "  login: { onStoreFailure: deny, limits: [{ algorithm: sliding-log, limit: 1, window: 1h }] }";
   const yaml = onRedis(redis.url).replace("store:", `${login}\nstore:`);
@@ -145,7 +145,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
 
 test("a grant on the page of a key reaches another service, and is undone there", async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const limits = "[{ name: month, algorithm: calendar-window, limit: 1000, per: month }]";
   const yaml = `store: ${redis.url}\npolicies: { api: { timeout: 1s, limits: ${limits} } }\n`;
   const [shown, other] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
@@ -172,7 +172,7 @@ test("a grant on the page of a key reaches another service, and is undone there"
 
 test("under hybrid, the key page marks estimates, and shows a quota as exact", async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const node = await startNode(
     t,
     `

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { test } from "node:test";
 import { type Limit, slidingLog, tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import { ROOT } from "../../tidy/repository-files.ts";

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
-import { test } from "node:test";
 import type { Locator } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import type { OverridePage, PolicyList } from "../../../packages/server/src/node/resources.ts";
 import {
   admin,

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import type { Page } from "playwright-core";
 import { calendarWindow, createLimiter, slidingLog, tokenBucket } from "tidegate";
@@ -15,9 +14,9 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 import {
@@ -65,7 +64,7 @@ async function deploy(t: TestContext, name: string, processes = 1) {
       telemetry: { onWarning() {} },
     }),
   );
-  t.after(() => Promise.all(limiters.map((limiter) => limiter.close())).then(redis.stop));
+  t.onTestFinished(() => Promise.all(limiters.map((limiter) => limiter.close())).then(redis.stop));
   for (const limiter of limiters) await joinDashboard(limiter, { name });
   return { ...redis, limiters };
 }
@@ -83,12 +82,12 @@ async function watch(t: TestContext, port: number, ...args: string[]) {
     await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
     return await openDashboard(t, { adminPort });
   } finally {
-    t.after(() => child.kill());
+    t.onTestFinished(() => child.kill());
   }
 }
 
 test("during an attack, support gets from a mail address to a working login in three clicks", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (t) => {
   const { port, limiters } = await deploy(t, "shop", 12);
   let sent = 0;
@@ -143,12 +142,12 @@ test("during an attack, support gets from a mail address to a working login in t
 });
 
 test("a dashboard whose tunnel moves to production leaves the changes of staging behind", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (t) => {
   const [staging, production] = [await deploy(t, "shop-staging"), await deploy(t, "shop")];
   const tunnel = await startFaultProxy({ target: staging.port });
   const page = await watch(t, tunnel.port);
-  t.after(() => tunnel.stop());
+  t.onTestFinished(() => tunnel.stop());
   const eve = { policy: "api", key: "eve" } as const;
   await see(page.locator("header"), "shop-staging");
   for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
@@ -182,14 +181,14 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
 });
 
 test("an unblock reaches two services, and the paid quota stays", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (t) => {
   const redis = await startRedis();
   const api = { ...policies.api, blockFor: "1h" };
   const yaml = `store: "${redis.url}"
 policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coordination: "local" } })}`;
   const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]).finally(() =>
-    t.after(redis.stop),
+    t.onTestFinished(redis.stop),
   );
   const [first, second] = nodes;
   const page = await openDashboard(t, first);

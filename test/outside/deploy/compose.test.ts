@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { test } from "node:test";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { parse } from "yaml";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 

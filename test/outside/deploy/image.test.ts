@@ -6,12 +6,12 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { parse } from "yaml";
 import { createGrpcClient } from "../../../packages/server/test/service-support.ts";
 import { buildImage, REPOSITORY } from "./image-build.ts";
@@ -49,7 +49,7 @@ const EXPECTED = [
 
 test("the image has at most 130 MiB, and 55 MB to pull", (t) => {
   const bytes = files.reduce((sum, { size }) => sum + size, 0);
-  t.diagnostic(
+  t.annotate(
     `${(bytes / 2 ** 20).toFixed(1)} MiB, ${(image.packedBytes / 1e6).toFixed(1)} MB to pull`,
   );
   assert.ok(bytes <= 130 * 2 ** 20, `${bytes} bytes`);
@@ -93,7 +93,7 @@ async function run(command: readonly string[], options?: ContainerOptions) {
 /** Starts a service and waits for its health check. */
 async function serve(t: TestContext, options?: ContainerOptions) {
   const service = await startContainer(image, undefined, options);
-  t.after(() => service.stop());
+  t.onTestFinished(() => service.stop());
   const check = async () => {
     const { code, output } = await run(image.healthCheck, options);
     assert.equal(code, 0, output);
@@ -117,7 +117,7 @@ async function ask(port: number, path: string, body?: object): Promise<Record<st
 test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0", async (t) => {
   const service = await serve(t);
   const grpc = createGrpcClient(8081);
-  t.after(() => grpc.close());
+  t.onTestFinished(() => grpc.close());
   const request = { policy: "login", key: "user:42" };
   assert.equal((await ask(8080, "/v1/check", request)).remaining, 4);
   assert.equal((await grpc.call("CheckLimit", request)).remaining, 3);
@@ -204,7 +204,7 @@ async function startDns(t: TestContext): Promise<void> {
   });
   server.bind(53, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
 }
 
 test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", async (t) => {
@@ -214,7 +214,7 @@ test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", 
   const files = ["--tls-cert-file", certificate, "--tls-key-file", join(tls, "key.pem")];
   const args = ["--tls-port", "6380", ...files, "--tls-auth-clients", "no"];
   const redis = await startRedis({ args });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const limit = "{ algorithm: calendar-window, limit: 10, per: day, timeZone: Europe/Berlin }";
   const resolver = join(directory, "resolv.conf");
   writeFileSync(resolver, "nameserver 127.0.0.1\n");
@@ -262,7 +262,7 @@ test("two containers share their counts by gossip", async (t) => {
 test("/bin/ratelimit runs the container of the page as user 65534, with nothing writable", async (t) => {
   const container = parse(codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!.code);
   const redis = await startRedis({ port: 6379 });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const folder = mkdtempSync(join(directory, "limits-"));
   const limit = "{ unit: day, requests_per_unit: 1000 }";
   const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
@@ -283,7 +283,7 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
   // Kubernetes replaces the entry point by the command. Compose appends the command to it.
   for (const command of [container.command, [image.process.args[0], ...container.command]]) {
     const service = await startContainer(asNobody, command, options);
-    t.after(() => service.stop());
+    t.onTestFinished(() => service.stop());
     await eventually(async () => {
       assert.equal(await (await fetch(`http://127.0.0.1:${port}${path}`)).text(), "OK");
       const descriptors = [{ entries: [{ key: "user", value: "ann" }] }];

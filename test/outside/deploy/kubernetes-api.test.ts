@@ -1,13 +1,12 @@
 // Follows docs/kubernetes.md on a real API server. It has no nodes, so it stores the objects and starts no pod.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { Terminal } from "tidegate-test-support/terminal";
+import { test } from "vitest";
 import { TLS, withJobs } from "./job-runner.ts";
 
 const PAGE = "docs/kubernetes.md";
@@ -55,10 +54,10 @@ test("an API server accepts the commands of the page", () =>
   ));
 
 test("an upgrade with wrong settings fails with the reason, and changes nothing", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (context) => {
   const [terminal, redis] = [new Terminal(), await startRedis()];
-  context.after(() => Promise.all([terminal.stop(), redis.stop()]));
+  context.onTestFinished(() => Promise.all([terminal.stop(), redis.stop()]));
   await redis.client.config("SET", "requirepass", "hunter2");
   const url = `redis://:hunter2@127.0.0.1:${redis.port}`;
   const upgrade = `helm upgrade --install tidegate deploy/helm --set counts.redisUrl=${url}`;

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { test } from "node:test";
 import { startTidegate, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { inDirectory } from "../../../packages/server/test/config/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { parse, stringify } from "yaml";
 import { anchorsOf } from "../../tidy/document-rules.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
@@ -46,7 +46,7 @@ describe("with a Prometheus", () => {
   let prometheus: ChildProcess;
   let api = "";
 
-  before(async () => {
+  beforeAll(async () => {
     redis = await startRedis();
     const peers = [await freePort(), await freePort()];
     services = await Promise.all(
@@ -54,7 +54,7 @@ describe("with a Prometheus", () => {
     );
     ({ prometheus, api } = await startPrometheus(directory, services));
   });
-  after(async () => {
+  afterAll(async () => {
     prometheus.kill("SIGKILL");
     await Promise.all([...services.map((service) => service.stop()), redis.stop()]);
   });

@@ -7,10 +7,10 @@ import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import type { TestContext } from "vitest";
 import { parse } from "yaml";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
@@ -152,7 +152,7 @@ export class ReplayedCluster {
   #spawn(command: string, args: string[], env: NodeJS.ProcessEnv): ChildProcess {
     const child = spawn(command, args, { env, stdio: ["ignore", "ignore", "pipe"] });
     child.stderr.on("data", (text) => (this.log += text));
-    this.#context.after(() => child.kill("SIGKILL"));
+    this.#context.onTestFinished(() => child.kill("SIGKILL"));
     return child;
   }
 }

@@ -6,11 +6,11 @@ import { once } from "node:events";
 import { Agent, request } from "node:http";
 import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
-import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 import { runInModule } from "tidegate-test-support/go";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import type { Driver, Fields } from "../clients/drivers.ts";
 import { startEnvoy, typed } from "../proxies/envoy-process.ts";
@@ -40,7 +40,7 @@ export function grpcJs(context: TestContext, cluster: ReplayedCluster): Caller {
   const client = new Client(targetOf(cluster), credentials.createInsecure(), {
     "grpc.service_config": '{"loadBalancingConfig":[{"round_robin":{}}]}',
   });
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   const check = promisify(client.checkLimit!).bind(client);
   return async (key) => isAllowed(await check({ policy: "grpc-js", key }));
 }
@@ -82,7 +82,7 @@ export async function envoy(context: TestContext, cluster: ReplayedCluster): Pro
     filters: [{ name: "limit", typed_config }],
     routes: [{ match: { prefix: "/" }, route: { cluster: "app", rate_limits: [{ actions }] } }],
   });
-  context.after(stop);
+  context.onTestFinished(stop);
   return async (key) => {
     const { ok, status } = await fetch(url, { headers: { key } });
     assert.ok(ok || status === 429, `status ${status}`);
@@ -98,7 +98,7 @@ export async function grpcGo(context: TestContext, cluster: ReplayedCluster): Pr
   );
   const { path, requestSerialize, responseDeserialize } = METHODS.CheckLimit!;
   const child = spawn(program, [targetOf(cluster), path]);
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   child.stdin.on("error", () => undefined);
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (key) => {

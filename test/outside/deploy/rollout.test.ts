@@ -1,9 +1,8 @@
 // Scaling and rolling updates under load, in real time.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { describe, type TestContext, test } from "vitest";
 import { startDrivers } from "../clients/drivers.ts";
 import { startQuotaEnvoy } from "../proxies/quota-envoy.ts";
 import { HEADLESS, pass, ReplayedCluster } from "./replayed-cluster.ts";
@@ -17,7 +16,7 @@ const BALANCED = ["grpc-js", "grpc-go", "http"];
 async function start(context: TestContext, store: string) {
   const redis = store === "Redis" ? await startRedis() : undefined;
   const drivers = startDrivers();
-  context.after(() => Promise.all([redis, ...drivers].map((running) => running?.stop())));
+  context.onTestFinished(() => Promise.all([redis, ...drivers].map((running) => running?.stop())));
   const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
   const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
   const config = {
@@ -45,7 +44,7 @@ async function start(context: TestContext, store: string) {
   async function finish(): Promise<void> {
     stopping.abort();
     const results = await Promise.all(loads);
-    for (const result of results) context.diagnostic(JSON.stringify(result));
+    for (const result of results) context.annotate(JSON.stringify(result));
     assert.deepEqual(
       results.filter(({ failed }) => failed > 0),
       [],
@@ -90,18 +89,18 @@ async function watchCalls(context: TestContext, { ready }: ReplayedCluster): Pro
   const calls = BALANCED.map((name) =>
     after.map((page, pod) => count(page, name) - count(before[pod]!, name)),
   );
-  context.diagnostic(
+  context.annotate(
     calls.map((byPod, index) => `${BALANCED[index]}: ${byPod.join(", ")}`).join(" | "),
   );
   return calls;
 }
 
-describe("pods under load", { skip: onlyRelease }, () => {
+describe("pods under load", { tags: "release" }, () => {
   for (const store of ["Redis", "gossip"]) {
     test(`${store}: from 3 to 6 pods and back, the calls spread and none fails`, async (context) => {
       const { cluster, finish } = await start(context, store);
       const quota = await startQuotaEnvoy([await cluster.openService(8081)]);
-      context.after(quota.stop);
+      context.onTestFinished(quota.stop);
       await fetch(quota.url);
       let calls = await watchCalls(context, cluster);
       await cluster.scale(6);

@@ -12,11 +12,11 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { Terminal } from "tidegate-test-support/terminal";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const UNIT = fileURLToPath(new URL("../../../deploy/tidegate.service", import.meta.url));
@@ -165,7 +165,7 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
   write("steps.sh", STEPS);
 
   const clone = new Terminal();
-  context.after(() => clone.stop());
+  context.onTestFinished(() => clone.stop());
   clone.linkRepository();
   await clone.run(PACK!);
   // The container has no network. A first installation fills the cache of its npm.

@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
@@ -12,6 +11,7 @@ import { packPackages } from "tidegate-test-support/packed";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { onlyRelease } from "tidegate-test-support/size";
 import { Terminal } from "tidegate-test-support/terminal";
+import { type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
@@ -108,7 +108,7 @@ async function shop(page: Page, name: string): Promise<void> {
 /** Raises the limit of the API ten times. */
 async function edit(t: TestContext, page: Page, file: string): Promise<void> {
   const source = readFileSync(file, "utf8");
-  t.after(() => writeFileSync(file, source));
+  t.onTestFinished(() => writeFileSync(file, source));
   for (let limit = 4; limit <= 13; limit++) {
     const usage = `${limit - 1} of ${limit} API calls used`;
     await eventually(async () => {
@@ -124,7 +124,7 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
   test(`examples/${name}`, SLOW, async (t) => {
     const terminal = new Terminal();
     const redis = await startRedis();
-    t.after(redis.stop);
+    t.onTestFinished(redis.stop);
     cpSync(join(ROOT, "examples", name), terminal.directory, { recursive: true });
     await install(terminal);
     const volume = join(terminal.directory, "volume");

@@ -5,10 +5,9 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { userEnvironment } from "tidegate-test-support/packed";
-import { onlyRelease } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { install } from "../versions/install.ts";
 
@@ -48,11 +47,11 @@ function run(cwd: string, [command, ...args]: readonly string[]): string {
 function runTests(t: TestContext, cwd: string, args: readonly string[]): void {
   const passed = Number(/ pass (\d+)/.exec(run(cwd, [...NODE_TEST, ...args]))?.[1]);
   assert.ok(passed > 80, `only ${passed} tests ran`);
-  t.diagnostic(`${passed} tests passed`);
+  t.annotate(`${passed} tests passed`);
 }
 
 test("the oldest supported versions keep the contracts", {
-  skip: onlyRelease,
+  tags: "release",
   timeout: 600_000,
 }, (t) => {
   const pins = Object.entries(OLDEST);
@@ -67,7 +66,7 @@ test("the oldest supported versions keep the contracts", {
 
 for (const [version, proxy] of Object.entries(NEXT)) {
   test(`Next.js ${version} keeps the contract, and runs its start page`, {
-    skip: proxy === "middleware" && onlyRelease,
+    tags: proxy === "middleware" ? "release" : [],
     timeout: 600_000,
   }, (t) => {
     const library = join(ROOT, "packages/tidegate");

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
-import { after, test } from "node:test";
 import { withRateLimit } from "tidegate/next";
+import { afterAll, test } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import { createSetup, get } from "../../../packages/tidegate/test/middleware/contract-setup.ts";
 import { testMiddleware } from "../../../packages/tidegate/test/middleware/middleware-contract.ts";
@@ -39,7 +39,7 @@ testMiddleware({
 
 test("the start page limits a route strictly, and pages generously", async () => {
   const server = await serve(async () => new Response("Hello"));
-  after(server.close);
+  afterAll(server.close);
   for (let link = 0; link < 12; link++) {
     const { status, headers } = await get(server, {}, `/shop/${link}`);
     assert.deepEqual([status, headers.get("ratelimit-policy")], [200, '"pages";q=1000;w=200']);

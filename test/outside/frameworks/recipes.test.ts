@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { copyFileSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { freePort } from "tidegate-test-support/free-port";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { Terminal } from "tidegate-test-support/terminal";
+import { afterAll, beforeAll, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { watchApplication } from "./watch-application.ts";
 
@@ -49,13 +49,13 @@ for (const name of ["radar", "radar", "forecast", "forecast", "forecast", "outlo
 
 const installed = new Terminal();
 let redis: RedisServer;
-before(async () => {
+beforeAll(async () => {
   redis = await startRedis();
   const pins = Object.entries(VERSIONS).map((pin) => pin.join("@"));
   await installed.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`);
   symlinkSync(join(ROOT, "packages/tidegate"), join(installed.directory, "node_modules/tidegate"));
 });
-after(() => Promise.all([installed.stop(), redis.stop()]));
+afterAll(() => Promise.all([installed.stop(), redis.stop()]));
 
 /** Gives an empty folder the packages that the page installs, saves its files, and checks their types. */
 async function setUp(page: string, terminal: Terminal, block: (text: string) => string, more = "") {
@@ -164,6 +164,6 @@ test("the dashboard and the alerts work for an application, as opentelemetry.md 
   const { MeterProvider } = require("@opentelemetry/sdk-metrics");
   const port = await freePort();
   const provider = new MeterProvider({ readers: [new PrometheusExporter({ port })] });
-  t.after(() => provider.shutdown());
+  t.onTestFinished(() => provider.shutdown());
   await watchApplication(t, { meter: provider.getMeter("tidegate"), port, url: redis.url });
 });

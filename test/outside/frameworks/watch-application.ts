@@ -1,7 +1,6 @@
 // A real Prometheus watches an application that has each coordination, and a client whose service is down.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { gossip, httpTransport } from "tidegate/gossip";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
@@ -10,6 +9,7 @@ import { createClient, localFallback } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { alerts, fillIn, panels, startPrometheus, variables } from "../deploy/prometheus.ts";
 
@@ -44,7 +44,7 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
     localFallback,
     initialPolicies: { remote: { limits } },
   });
-  t.after(() => Promise.all([limiter.close(), client.close()]));
+  t.onTestFinished(() => Promise.all([limiter.close(), client.close()]));
   return async () => {
     for (const policy of ["central", "hybrid", "gossip"] as const)
       await limiter.check({ policy, key: "ada" });
@@ -57,7 +57,7 @@ export async function watchApplication(t: TestContext, application: Application)
   const sendRequests = await start(t, application);
   const directory = temporaryFolder("application");
   const { prometheus, api } = await startPrometheus(directory, [{ adminPort: application.port }]);
-  t.after(() => {
+  t.onTestFinished(() => {
     prometheus.kill("SIGKILL");
   });
   const hasData = async (query: string) => {

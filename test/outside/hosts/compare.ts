@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
+import type { TestContext } from "vitest";
 import { FEATURES, type FeatureName, ORIGIN, type Seen, send } from "./features.ts";
 import type { Upstream } from "./upstream.ts";
 

@@ -6,11 +6,11 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { after, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { runInModule } from "tidegate-test-support/go";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { afterAll, test } from "vitest";
 import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
 
@@ -19,7 +19,7 @@ const KINDS = ["rate", "queue", "permits"];
 
 const directory = temporaryFolder("go");
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
-after(() => Promise.all([upstream.stop(), service.stop()]));
+afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 const variables = {
   UPSTREAM_URL: upstream.url,
   TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}`,
@@ -32,7 +32,7 @@ test("net/http", async (t) => {
   const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
     env: { ...variables, TMPDIR: uploads },
   });
-  t.after(() => app.kill("SIGKILL"));
+  t.onTestFinished(() => app.kill("SIGKILL"));
   let log = "";
   app.stderr.on("data", (text) => (log += text));
   const urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);

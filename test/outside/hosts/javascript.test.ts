@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { cpSync } from "node:fs";
-import { after, type TestContext, test } from "node:test";
 import { isRelease } from "tidegate-test-support/size";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { afterAll, type TestContext, test } from "vitest";
 import { install, project, run, serve, serveWorker, WORKERD } from "../runtimes/project.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
@@ -35,7 +35,7 @@ const [upstream, service] = await Promise.all([
   startTidegate(POLICIES),
   install(WORKERD, LIBRARIES),
 ]);
-after(() => Promise.all([upstream.stop(), service.stop()]));
+afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 cpSync(new URL("javascript", import.meta.url), project, { recursive: true });
 
 for (const [host, mounts] of Object.entries(HOSTS)) {

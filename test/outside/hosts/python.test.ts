@@ -2,12 +2,12 @@
 
 import { execFile, spawn } from "node:child_process";
 import { join } from "node:path";
-import { after, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { isRelease } from "tidegate-test-support/size";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { afterAll, type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
@@ -67,7 +67,7 @@ const HOSTS: [string, keyof typeof SERVERS, Record<string, Mount>, string[]][] =
 ];
 
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
-after(() => Promise.all([upstream.stop(), service.stop()]));
+afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 
 for (const { name, program, directory } of PYTHONS)
   for (const [host, server, mounts, inCi] of HOSTS.filter((one) => release || one[3].length > 0)) {
@@ -93,7 +93,7 @@ for (const { name, program, directory } of PYTHONS)
       const port = await freePort();
       const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
       const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
-      t.after(() => process.kill(-child.pid!, "SIGKILL"));
+      t.onTestFinished(() => process.kill(-child.pid!, "SIGKILL"));
       await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
       return `http://127.0.0.1:${port}`;
     };

@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
-import { after, before, describe, it, type TestContext } from "node:test";
 import OpenAI from "openai";
 import { calendarWindow, concurrency, createLimiter, manualClock, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
 import { eventually } from "tidegate-test-support/eventually";
+import { afterAll, beforeAll, describe, it, type TestContext } from "vitest";
 import { type Client, type Connect, listen, model } from "../../behaviour/ai/clients.ts";
 import { FOR_BOTH, FOR_OLLAMA, require } from "./clients.ts";
 import {
@@ -27,11 +27,11 @@ const messages = [{ role: "user" as const, content: PROMPT }];
 
 let llama: LlamaCpp;
 let ollama: ModelServer;
-before(async () => {
+beforeAll(async () => {
   [llama, ollama] = await Promise.all([startLlamaCpp(), startOllama({ context: 32 })]);
   await post(`${ollama.url}/api/copy`, { source: MODEL, destination: model });
 });
-after(() => [llama, ollama].map((server) => server?.stop()));
+afterAll(() => [llama, ollama].map((server) => server?.stop()));
 
 const post = (url: string, body: object) =>
   fetch(url, { method: "POST", body: JSON.stringify(body) });
@@ -56,7 +56,7 @@ function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
   const minute = [tokenBucket({ unit: "tokens", capacity: 20_000, refill: "20000/m" })];
   const policies = { user: { limits }, minute: { limits: minute } };
   const limiter = createLimiter<string>({ policies, clock: manualClock() });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   const warnings: string[] = [];
   const onWarning = ({ code }: { code: string }) =>
     void warnings.push(code.replace("TIDEGATE_", ""));

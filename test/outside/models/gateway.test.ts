@@ -6,7 +6,6 @@ import { once } from "node:events";
 import { copyFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { after, type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import OpenAI from "openai";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -14,6 +13,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, type TestContext, test } from "vitest";
 import { parse } from "yaml";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { policies } from "../../../examples/ai-gateway/policies.ts";
@@ -32,14 +32,14 @@ const TOOL_CALLERS = { caller: PRICE, "gpt-5.6-sol": PRICE, "claude-opus-5": PRI
 const EMBEDDED = [7, 0];
 const USER = { policy: "user", key: "ada" };
 const llama = await startLlamaCpp();
-after(llama.stop);
+afterAll(llama.stop);
 
 async function startGateway(context: TestContext, origin: string) {
   const limits = ["uncachedInput", "output"].map((unit) =>
     fixedWindow({ name: unit, unit, limit: 1_000_000, window: "36500d" }),
   );
   const limiter: Limiter = createLimiter<string>({ policies: { ...policies, user: { limits } } });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const settings = readSettings({
     ...standInSettings(origin),
     upstreams: [
@@ -79,7 +79,7 @@ async function holdToCount(context: TestContext, program: string, file: string) 
   };
   let before = { charged: await charged(), counted: await counted() };
   const child = spawn(program, [file], { env, stdio: ["pipe", "pipe", "inherit"] });
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   const exited = once(child, "exit");
   for await (const line of createInterface(child.stdout)) {
     const { name, error } = JSON.parse(line);
@@ -96,7 +96,7 @@ async function holdToCount(context: TestContext, program: string, file: string) 
         error,
       );
       assert.ok(truth[1]! <= MAX);
-      context.diagnostic(`${name}: ${truth.join(" + ")} tokens`);
+      context.annotate(`${name}: ${truth.join(" + ")} tokens`);
       before = now;
     });
     statuses.length = 0;
@@ -132,7 +132,7 @@ test("llama.cpp's answer is paid for inside an error, and a supplied start of it
 
 test("Ollama keeps to a maximum under either name, and to that of the gateway", async (context) => {
   const ollama = await startOllama();
-  context.after(ollama.stop);
+  context.onTestFinished(ollama.stop);
   const { url, charged } = await startGateway(context, ollama.url);
   const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada" }).chat;
   const messages = [{ role: "user" as const, content: "Hello" }];
@@ -158,7 +158,7 @@ test("Ollama keeps to a maximum under either name, and to that of the gateway", 
 test("the page leads a user of Python to a 429", (context) =>
   followPage("docs/recipes/llm-gateway.md", async (terminal, block) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     Object.assign(terminal.ports, { 6379: redis.port, 8080: Number(new URL(llama.url).port) });
     symlinkSync(join(ROOT, "examples"), join(terminal.directory, "examples"));
     await terminal.write("gateway.yaml", block("name: local"));

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { test } from "node:test";
 import type { Page } from "playwright-core";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser, see } from "../dashboard/dashboard-browser.ts";
 
@@ -20,7 +20,7 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
     "0",
   ];
   const server = spawn(process.execPath, args, { cwd: ROOT, stdio: ["ignore", "pipe", "inherit"] });
-  t.after(() => server.kill("SIGKILL"));
+  t.onTestFinished(() => server.kill("SIGKILL"));
   const url = String(await once(server.stdout, "data")).trim();
   const errors: Error[] = [];
   async function join(name: string) {

@@ -1,10 +1,10 @@
 // The steps that move, back up and restore the data of a service.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import type { Terminal } from "tidegate-test-support/terminal";
+import { test } from "vitest";
 
 const STORE = "store: redis://127.0.0.1:6379\n";
 /** The terminal replaces the value of an option only if it is in quotes. */

@@ -15,11 +15,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
 import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { userEnvironment } from "tidegate-test-support/packed";
+import { afterAll, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const clone = mkdtempSync(join(tmpdir(), "tidegate first start "));
@@ -33,7 +33,7 @@ const OLD_NODE = `--import=data:text/javascript,${encodeURIComponent(
     Object.defineProperty(process.versions, "node", { value: "20.20.0" })`,
 )}`;
 const stops: (() => Promise<unknown>)[] = [];
-after(async () => {
+afterAll(async () => {
   await Promise.all(stops.map((stop) => stop()));
   rmSync(clone, { recursive: true });
 });

@@ -1,13 +1,13 @@
 // Follows each page with an `npm install`, from an empty folder to its first result.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { Terminal } from "tidegate-test-support/terminal";
+import { afterAll, beforeAll, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 
 const NEST_MAIN = `
@@ -20,11 +20,11 @@ await (await NestFactory.create(Root)).listen(3000, "localhost");
 `;
 
 const clone = new Terminal();
-before(async () => {
+beforeAll(async () => {
   clone.linkRepository();
   await clone.run(codeBlocks("docs/install.md")[0]!.code);
 });
-after(() => clone.stop());
+afterAll(() => clone.stop());
 
 /** Names the tarballs, as docs/install.md says. Other packages get the version that this repository uses. */
 function pinned(code: string): string {
@@ -70,7 +70,7 @@ test("the packed library runs the first program, and the service needs one more 
 
 test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
   const postgres = await startPostgres();
-  context.after(() => postgres.stop());
+  context.onTestFinished(() => postgres.stop());
   await followPage("docs/stores.md", async (terminal, block) => {
     await terminal.run(pinned(block("npm install")));
     await terminal.write("postgres.mjs", block("postgresStore"));
@@ -130,7 +130,7 @@ for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-r
   test(`${page} installs all packages for Redis`, (t) =>
     followPage(page, async (terminal, block) => {
       const redis = await startRedis();
-      t.after(redis.stop);
+      t.onTestFinished(redis.stop);
       await terminal.run(pinned(block("npm install")));
       await terminal.write(
         "check.mjs",

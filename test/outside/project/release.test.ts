@@ -9,12 +9,11 @@ import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
-import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { PACKAGES, userEnvironment } from "tidegate-test-support/packed";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, beforeAll, test } from "vitest";
 import { parse } from "yaml";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
@@ -63,7 +62,7 @@ function step(id: string, env: object = {}, prelude = ""): Promise<string> {
   });
 }
 
-before(async () => {
+beforeAll(async () => {
   await once(registry.listen(0, "127.0.0.1"), "listening");
   host = `127.0.0.1:${(registry.address() as AddressInfo).port}`;
   for (const file of allFiles()) cpSync(join(ROOT, file), join(copy, file));
@@ -75,7 +74,7 @@ before(async () => {
       .code,
   );
 });
-after(() => {
+afterAll(() => {
   registry.close();
 });
 
@@ -128,7 +127,7 @@ test("the published chart names the published image", async () => {
 });
 
 test("the packages are published with their repository, dependencies first; a second run skips them", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   await step("install");
   const env = {
@@ -158,14 +157,14 @@ test("the packages are published with their repository, dependencies first; a se
   assert.ok(stored.has("/tidegate-client"));
 });
 
-test("the wheel has the version of the release, and installs", { skip: onlyRelease }, async () => {
+test("the wheel has the version of the release, and installs", { tags: "release" }, async () => {
   await step("wheel");
   await shell(`python3 -m pip install --no-index --find-links ../wheel --target ../site tidegate-client==${NEXT}
     PYTHONPATH=../site python3 -c "from tidegate_client import Client"`);
 });
 
 test("the tagged Go module builds under the repository's address; a second run keeps the tag", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   await shell("git clone -q --branch main ../origin ../runner");
   for (const _ of ["first", "second"]) await step("go", {}, "cd ../runner\n");

@@ -6,12 +6,12 @@ import { once } from "node:events";
 import { appendFileSync, cpSync, globSync, readFileSync, symlinkSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { after, type TestContext, test } from "node:test";
 import express from "express";
 import type { Page } from "playwright-core";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, type TestContext, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
@@ -22,7 +22,7 @@ execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, env
 const server = express()
   .use(express.static(ROOT + HTML))
   .listen(0, "127.0.0.1");
-after(() => server.close());
+afterAll(() => server.close());
 await once(server, "listening");
 const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 
@@ -34,7 +34,7 @@ async function open(t: TestContext, path: string, width = 1_400): Promise<Page> 
   page.on("pageerror", (error) => problems.push(String(error)));
   page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
   page.on("request", (request) => request.url().startsWith(base) || problems.push(request.url()));
-  t.after(async () => {
+  t.onTestFinished(async () => {
     await page.close();
     assert.deepEqual(problems, []);
   });

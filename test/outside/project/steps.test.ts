@@ -1,10 +1,10 @@
 // Blocks of the documentation that need other programs, such as grpcurl, ghz, redis-cli and openssl.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 
 test("npm start prints a command that works", () =>
@@ -55,7 +55,7 @@ test("three services share one count by gossip", () =>
 test("ghz and autocannon load the service, and it and Redis report the five figures for sizing", (t) =>
   followPage("docs/operations.md", async (terminal, block) => {
     const redis = await startRedis();
-    t.after(redis.stop);
+    t.onTestFinished(redis.stop);
     await redis.client.set("key", "db0 is listed only if it has a key");
     await terminal.start(`TIDEGATE_STORE=${redis.url} tidegate serve`, "8082");
     const ghz = await terminal.run(block("ghz").replace("150000", "500"));

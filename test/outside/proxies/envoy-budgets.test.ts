@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { inTurn } from "tidegate-test-support/side-by-side";
+import { type TestContext, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -66,13 +66,13 @@ async function senderOf(t: TestContext, grpcPort: number): Promise<Send> {
 
 async function startBoth(t: TestContext) {
   const [redis, xdsPort] = [await startRedis(), await freePort()];
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const xds = await startXdsServer(t, xdsPort);
   const variables = variablesOf(xdsPort, redis.port);
   const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
   const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
   const original = spawn("service_cmd", ["--an-argument"], { env, stdio: "ignore" });
-  t.after(() => original.kill("SIGKILL"));
+  t.onTestFinished(() => original.kill("SIGKILL"));
   const own = await startRatelimit(t, "", variables, ["/bin/ratelimit", "--an-argument"]);
   await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
   const ports = [Number(GRPC_PORT), own.addresses.grpc.port];

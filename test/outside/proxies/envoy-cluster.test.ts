@@ -2,22 +2,22 @@
 
 import { once } from "node:events";
 import { connect } from "node:http2";
-import { test } from "node:test";
 import { startRedisCluster } from "tidegate-test-support/redis-server";
 import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { stringify } from "yaml";
 import { startEnvoy, typed } from "./envoy-process.ts";
 
 test("on a Cluster, a request that one descriptor denies hurts nobody else", async (t) => {
   const names = Object.keys(POLICIES);
   const cluster = await startRedisCluster();
-  t.after(() => cluster.stop());
+  t.onTestFinished(() => cluster.stop());
   const domains = { edge: { descriptors: names.map((key) => ({ key, policy: key })) } };
   const service = await startTidegate(
     stringify({ store: cluster.url, policies: POLICIES, envoy: { domains } }),
   );
-  t.after(() => service.stop());
+  t.onTestFinished(() => service.stop());
   const filter = {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
     domain: "edge",
@@ -34,8 +34,8 @@ test("on a Cluster, a request that one descriptor denies hurts nobody else", asy
   });
   // On one connection, the requests arrive at once.
   const connection = connect(envoy.url);
-  t.after(() => connection.destroy());
-  t.after(() => envoy.stop());
+  t.onTestFinished(() => connection.destroy());
+  t.onTestFinished(() => envoy.stop());
   await assertDeniedListsHurtNobody(async (headers) => {
     const [response] = await once(connection.request(headers).resume(), "response");
     return response[":status"] === 200;

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { parse } from "yaml";
 import { spawnEnvoy } from "./envoy-process.ts";
 import { callFourTimes, openEmptyPage } from "./other-origin.ts";
@@ -19,10 +19,10 @@ const block = (text: string) =>
 test("preflights use none of the limit, and a script of another origin reads the denial", async (context) => {
   const page = await openEmptyPage(context);
   const tidegate = await startTidegate(block("# tidegate.yaml"));
-  context.after(() => tidegate.stop());
+  context.onTestFinished(() => tidegate.stop());
   const application = createServer((_request, response) => response.end());
   await once(application.listen(0, "127.0.0.1"), "listening");
-  context.after(() => application.close().closeAllConnections());
+  context.onTestFinished(() => application.close().closeAllConnections());
 
   const ports: Record<string, number> = {
     8000: await freePort(),
@@ -39,7 +39,7 @@ test("preflights use none of the limit, and a script of another origin reads the
   const http = configuration.static_resources.listeners[0].filter_chains[0].filters[0].typed_config;
   http.http_filters.unshift(parse(block("name: envoy.filters.http.cors")));
   Object.assign(http.route_config.virtual_hosts[0], policy);
-  context.after(spawnEnvoy(JSON.stringify(configuration)));
+  context.onTestFinished(spawnEnvoy(JSON.stringify(configuration)));
 
   const url = `http://127.0.0.1:${ports[8000]}`;
   const headers = { Origin: origin, "Access-Control-Request-Method": "GET" };

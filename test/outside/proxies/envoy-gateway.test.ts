@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type TestContext, test } from "node:test";
 import { parseDuration } from "tidegate/internal/options";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
 import { parse } from "yaml";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { requestOf } from "../../../packages/server/test/frontends/envoy/support.ts";
@@ -51,7 +51,7 @@ async function startShop(context: TestContext, grpcPort: number) {
 
 test("the command of the image follows Envoy Gateway", async (t) => {
   const [redis, port] = [await startRedis(), await freePort()];
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const service = await startRatelimit(t, "", variablesOf(port, redis.port));
   const send = await startShop(t, service.addresses.grpc.port);
   const logs = (pattern: RegExp) => eventually(() => assert.match(service.stderr(), pattern));
@@ -98,7 +98,7 @@ test("the settings of the page work, and need their certificates", async (t) => 
     const url = `https://127.0.0.1:${port}`;
     const own = { ...envoy, xds: { ...envoy.xds, url, ca, cert, key, ...xds } };
     const service = await startTidegate(JSON.stringify({ envoy: own }));
-    t.after(service.stop);
+    t.onTestFinished(service.stop);
     return async () =>
       (await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`)).text();
   };

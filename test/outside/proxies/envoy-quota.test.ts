@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { exec } from "node:child_process";
 import { hash } from "node:crypto";
 import { writeFileSync } from "node:fs";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { parse } from "yaml";
 import { type EnvoyProcess, spawnEnvoy } from "./envoy-process.ts";
 import { startQuotaEnvoy, sumOfMetric } from "./quota-envoy.ts";
@@ -31,10 +31,10 @@ async function passed({ url }: EnvoyProcess, tenant: string, requests: number): 
 
 test("the files and the command of the page limit requests", async (context) => {
   const node = await startTidegate(tidegateYaml!);
-  context.after(node.stop);
+  context.onTestFinished(node.stop);
   const ports: Record<string, number> = { 8000: await freePort(), 8081: node.grpcPort };
   const withPorts = (text: string) => text.replace(/\b80(00|81)\b/g, (port) => String(ports[port]));
-  context.after(spawnEnvoy(withPorts(envoyYaml!)));
+  context.onTestFinished(spawnEnvoy(withPorts(envoyYaml!)));
   await eventually(() => fetch(withPorts("http://127.0.0.1:8000")));
   await eventually(async () => {
     assert.match((await promisify(exec)(withPorts(command!))).stdout, /^ *\d+ 200\n *\d+ 429\n$/);
@@ -43,7 +43,7 @@ test("the files and the command of the page limit requests", async (context) => 
 
 test("two Envoys on two nodes share a limit, and follow changes after a node dies", async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   // No token returns during the test, so its counts do not depend on time.
   const configuration = (overrides: string) => `
     store: ${redis.url}
@@ -57,7 +57,7 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   const envoys = await Promise.all(
     [ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)),
   );
-  context.after(() => Promise.all([...envoys, ...nodes].map((one) => one.stop())));
+  context.onTestFinished(() => Promise.all([...envoys, ...nodes].map((one) => one.stop())));
   const [first, survivor] = [envoys[0]!, nodes[1]!];
   const total = async (name: string) =>
     (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));

@@ -7,7 +7,6 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { createServer as createHttp2Server } from "node:http2";
 import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
@@ -15,6 +14,7 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { parse } from "yaml";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import {
@@ -132,11 +132,11 @@ async function send(
 describe("with a running service", () => {
   let service: TidegateProcess;
   let envoy: EnvoyProcess;
-  before(async () => {
+  beforeAll(async () => {
     service = await startTidegate(CONFIGURATION);
     envoy = await startProxy(service.grpcPort);
   });
-  after(() => Promise.all([envoy.stop(), service.stop()]));
+  afterAll(() => Promise.all([envoy.stop(), service.stop()]));
 
   test("a request that one descriptor denies takes nothing from the other", async () => {
     assert.equal(await send(envoy, "ann", "/ / / / /", "red"), "200 2, 200 1, 200 0, 429 0, 429 0");
@@ -207,7 +207,9 @@ test("limits apply again after the service was frozen or killed, and while Redis
   // The address stays, although the second process has another port.
   const address = await startFaultProxy({ target: service.grpcPort });
   const envoy = await startProxy(address.port, "1.5s");
-  context.after(() => Promise.all([envoy, address, service, redis].map((one) => one.stop())));
+  context.onTestFinished(() =>
+    Promise.all([envoy, address, service, redis].map((one) => one.stop())),
+  );
   const until = (user: string, paths: string, expected: string) =>
     eventually(async () => assert.equal(await send(envoy, user, paths), expected));
   // One unit is left only if Redis has decided.
@@ -233,7 +235,7 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
   );
   const service = await startTidegate(yaml);
   const envoy = await startProxy(service.grpcPort);
-  context.after(() => Promise.all([envoy, service, redis].map((one) => one.stop())));
+  context.onTestFinished(() => Promise.all([envoy, service, redis].map((one) => one.stop())));
   await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
   for (const [user, limit] of [
     ["eve", 3],
@@ -259,7 +261,7 @@ test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   const local = code.replace("0.0.0.0", "127.0.0.1").replace(/redis:\S+/, "memory");
   const service = await startTidegate(local.replace("ratelimit/config", join(directory, "config")));
   const envoy = await startProxy(service.grpcPort);
-  context.after(() => Promise.all([envoy.stop(), service.stop()]));
+  context.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
   assert.equal(await send(envoy, "ann", "/ / /"), "200 1, 200 0, 429 0");
   assert.equal(await send(envoy, "bob", "/ /plan"), "200 -, 200 1");
 });
@@ -277,7 +279,7 @@ test("the files and the command of the page give a 429, and requests pass withou
   const withPorts = (text: string) =>
     text.replace(/\b(3000|8000|8081)\b/g, (port) => String(ports[port]));
   const kill = spawnEnvoy(withPorts(block("# envoy.yaml")).replaceAll("0.25s", "60s"));
-  context.after(() => Promise.all([kill(), service.stop(), app.close()]));
+  context.onTestFinished(() => Promise.all([kill(), service.stop(), app.close()]));
   const run = async (command: string) =>
     (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
   await eventually(() => run(": < /dev/tcp/127.0.0.1/8000"));
@@ -290,7 +292,7 @@ test("the files and the command of the page give a 429, and requests pass withou
     timeouts.add(headers["x-envoy-expected-rq-timeout-ms"]);
     response.end();
   });
-  context.after(() => void standIn.close());
+  context.onTestFinished(() => void standIn.close());
   await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
   await run(block("for i"));
   assert.deepEqual([...timeouts], ["60000"]);
@@ -298,7 +300,7 @@ test("the files and the command of the page give a 429, and requests pass withou
 
 test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redis fails", async (context) => {
   const redis = await startRedis();
-  context.after(redis.stop);
+  context.onTestFinished(redis.stop);
   const quota = (key: string, count: number) =>
     `{ key: ${key}, quota_mode: true, ${limitOf(count)}, metadata: { payer: { name: ${key} } } }`;
   const { addresses } = await startRatelimit(
@@ -307,7 +309,7 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
     { REDIS_URL: `127.0.0.1:${redis.port}`, RESPONSE_DYNAMIC_METADATA: "true" },
   );
   const envoy = await startProxy(addresses.grpc.port);
-  context.after(envoy.stop);
+  context.onTestFinished(envoy.stop);
   const next = async (name: string) => {
     const headers = { "x-user": name, "x-team": name };
     const response = await fetch(`${envoy.url}/payer`, { headers });
@@ -324,7 +326,7 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
 test("the page's limit of requests holds beside its budget, also in parallel and without a cost", async (t) => {
   const service = await startTidegate(block("policies:\n  chat-requests"));
   const envoy = await startProxy(service.grpcPort);
-  t.after(() => Promise.all([envoy.stop(), service.stop()]));
+  t.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
   for (const [user, path] of [
     ["ann", "/chat?x-tokens=5"],
     ["bob", "/chat"],
@@ -337,7 +339,7 @@ test("the page's limit of requests holds beside its budget, also in parallel and
 test("the page's rule for a path counts all queries together", async (t) => {
   const service = await startTidegate(block("policies:\n  users"));
   const envoy = await startProxy(service.grpcPort);
-  t.after(() => Promise.all([envoy.stop(), service.stop()]));
+  t.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
   const answers = await send(envoy, "ann", "/login /login?a /login?b /login/ /login?c /login?d");
   assert.equal(answers, "200 4, 200 3, 200 2, 200 1, 200 0, 429 0");
 });
@@ -352,7 +354,7 @@ test("under Istio's timeout, a short pause of Redis fails no request; and a miss
   };
   const service = await startRatelimit(t, rules, variables);
   const envoy = await startProxy(service.addresses.grpc.port, "10s");
-  t.after(() => Promise.all([envoy.stop(), redis.stop()]));
+  t.onTestFinished(() => Promise.all([envoy.stop(), redis.stop()]));
   await eventually(async () => assert.match(await send(envoy, "ann", "/"), /^200/));
   await redis.client.client("PAUSE", 300);
   const { status, headers } = await fetch(envoy.url, {

@@ -1,9 +1,9 @@
 // Envoy in front of two services, as a gateway for gRPC that checks their health.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, test } from "vitest";
 import { createGrpcClient } from "../../../packages/server/test/service-support.ts";
 import { type EnvoyOptions, type EnvoyProcess, startEnvoy } from "./envoy-process.ts";
 
@@ -16,13 +16,13 @@ policies:
 
 let services: readonly TidegateProcess[] = [];
 let envoy: EnvoyProcess;
-before(async () => {
+beforeAll(async () => {
   // One after the other, so that they do not choose the same port.
   services = [await startTidegate(CONFIGURATION), await startTidegate(CONFIGURATION)];
   envoy = await startEnvoy(envoySettings(services.map(({ grpcPort }) => grpcPort)));
   await eventually(async () => assert.equal(await healthyServices(), 2));
 });
-after(async () => {
+afterAll(async () => {
   await envoy.stop();
   await Promise.all(services.map((service) => service.stop()));
 });

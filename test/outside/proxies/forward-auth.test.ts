@@ -9,12 +9,12 @@ import { createServer, type IncomingMessage, type RequestOptions, request } from
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { parseCodeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { WebSocketServer } from "ws";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import { accepted, load } from "../../../packages/server/test/config/support.ts";
@@ -45,7 +45,7 @@ async function listen(
   server: ReturnType<typeof createServer>,
 ): Promise<number> {
   await once(server.listen(0, "127.0.0.1"), "listening");
-  context.after(() => server.close().closeAllConnections());
+  context.onTestFinished(() => server.close().closeAllConnections());
   return (server.address() as AddressInfo).port;
 }
 
@@ -86,7 +86,7 @@ async function startProxy(
     stdio: "ignore",
   });
   const exited = once(proxy, "exit");
-  context.after(async () => {
+  context.onTestFinished(async () => {
     // nginx must stop its workers. The others would wait for open connections.
     proxy.kill(name === "nginx" ? "SIGTERM" : "SIGKILL");
     await exited;

@@ -6,8 +6,8 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import type { TestContext } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { startEnvoy, typed } from "./envoy-process.ts";
 
 export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
@@ -22,7 +22,7 @@ export async function startXdsServer(context: TestContext, port: number) {
   execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
   const args = [`127.0.0.1:${port}`, "envoy-ratelimit", ca, cert, key];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const next = async () => (await lines.next()).value ?? "the server has ended";
   assert.equal(await next(), "listening");
@@ -124,6 +124,6 @@ export async function startGateway(context: TestContext, grpcPort: number, rateL
       },
     ],
   });
-  context.after(envoy.stop);
+  context.onTestFinished(envoy.stop);
   return envoy;
 }

@@ -3,18 +3,18 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { TestContext } from "node:test";
 import type { Page } from "playwright-core";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
+import type { TestContext } from "vitest";
 
 /** Opens a page on a port of its own, for the time of a test. */
 export async function openEmptyPage(context: TestContext): Promise<Page> {
   const site = createServer((_request, response) => response.end("empty"));
   await once(site.listen(0, "127.0.0.1"), "listening");
-  context.after(() => site.close().closeAllConnections());
+  context.onTestFinished(() => site.close().closeAllConnections());
 
   const browser = await launchChromium();
-  context.after(() => browser.close());
+  context.onTestFinished(() => browser.close());
   const page = await browser.newPage();
   await page.goto(`http://127.0.0.1:${(site.address() as AddressInfo).port}`);
   return page;

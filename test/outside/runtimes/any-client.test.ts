@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { after, before, type TestContext, test } from "node:test";
 import { createLimiter, type Decision, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
@@ -18,6 +17,7 @@ import {
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
@@ -35,8 +35,8 @@ const CALLS = readFileSync(new URL("programs/calls.mjs", import.meta.url), "utf8
 const load = createRequire(join(project, "package.json"));
 const save = (name: string, code: string) => writeFileSync(join(project, name), code);
 
-before(() => install([BUN, ...WORKERD], LIBRARIES));
-after(extendTimeouts());
+beforeAll(() => install([BUN, ...WORKERD], LIBRARIES));
+afterAll(extendTimeouts());
 
 interface Setup {
   readonly runtime: "node" | "bun" | "workerd";
@@ -64,7 +64,7 @@ async function startServers(t: TestContext, behind: Setup["behind"]) {
   const proxyOf = async (server: RedisServer) => {
     const front = behind === "rest" ? await startRestFront(server) : undefined;
     const proxy = await startFaultProxy({ target: (front ?? server).port });
-    t.after(() => Promise.all([proxy.stop(), front?.stop(), server.stop()]));
+    t.onTestFinished(() => Promise.all([proxy.stop(), front?.stop(), server.stop()]));
     await server.client.config("SET", "cluster-announce-port", proxy.port);
     // Otherwise the store warns, because some counts last a day.
     await server.client.config("SET", "appendonly", "yes");
@@ -168,7 +168,7 @@ async function testFaults(t: TestContext, running: Running): Promise<void> {
   await call("stretchTimers", 1);
   await t.test("reports an error of Redis with its remedy, and without the key", async (t) => {
     await onAll("ACL", "SETUSER", "default", "-evalsha");
-    t.after(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
+    t.onTestFinished(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
     await assert.rejects(
       call("reset", { policy: "bucket", key: "secret" }),
       ({ message }) => /lacks a permission/.test(message) && !message.includes("secret"),
@@ -263,7 +263,7 @@ test("@upstash/redis keeps its settings, and no string becomes a number", async 
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN, responseEncoding });
     const policies = patient({ 123: { limits: [tokenBucket({ capacity: 2, refill: "1/d" })] } });
     const limiter = createLimiter({ store: redisStore({ client }), policies });
-    t.after(() => limiter.close());
+    t.onTestFinished(() => limiter.close());
     const request = { policy: "123", key: "123" };
     await onAll("FLUSHALL");
     const first = await limiter.check(request, { id: "123" });
@@ -286,7 +286,7 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
     addresses,
     advancedConfiguration: { connectionTimeout: 30_000 },
   });
-  t.after(() => glide.close());
+  t.onTestFinished(() => glide.close());
   await glideServers.turn("mute");
   const store = redisStore({ send: (name, args) => glide.customCommand([name, ...args]) });
   await eventually(() =>
@@ -295,7 +295,7 @@ test("the timeout of GLIDE, and that of a request to Upstash, are reported as th
 
   const { port, turn } = await startServers(t, "rest");
   await turn("mute");
-  t.mock.method(systemTimer, "after", (_ms: number, work: () => void) => {
+  vi.spyOn(systemTimer, "after").mockImplementation((_ms: number, work: () => void) => {
     setImmediate(work);
     return () => {};
   });

@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
 import type { Clock, Decision } from "tidegate";
 import { durableObjectStore, type ObjectBinding } from "tidegate/cloudflare";
 import { eventually } from "tidegate-test-support/eventually";
@@ -12,6 +11,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { afterAll, test } from "vitest";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -30,7 +30,7 @@ const { urls, kill } = await serveIsolates(
   '"no_nodejs_compat", "no_nodejs_compat_v2"',
 );
 const clocked = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"), 1);
-after(() => Promise.all([kill(), clocked.kill()]));
+afterAll(() => Promise.all([kill(), clocked.kill()]));
 extendTimeouts();
 
 async function call<Answer = Decision>(isolate: number, name: string, ...args: unknown[]) {
@@ -55,7 +55,7 @@ async function flood(policy: string, key: string, count: number) {
 test("the example allows three requests, over two isolates", async (t) => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
   const own = await serveIsolates(`example/${wrangler.main}`, 2);
-  t.after(own.kill);
+  t.onTestFinished(own.kill);
   let addresses = 0;
   // On a busy machine, a check may time out.
   await eventually(async () => {
@@ -106,7 +106,7 @@ test("isolates race while the objects are killed, and nothing passes the limit",
     assert.equal(status.source, "store");
     return status;
   });
-  t.diagnostic(`${kills} kills, ${JSON.stringify(total)}, ${remaining} remain`);
+  t.annotate(`${kills} kills, ${JSON.stringify(total)}, ${remaining} remain`);
   // A call that was killed may have been charged.
   const unexplained = 600 - remaining - total.allowed;
   assert.ok(kills > 2 && unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);

@@ -3,12 +3,12 @@
 import { execFile, spawn } from "node:child_process";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { packPackages, userEnvironment } from "tidegate-test-support/packed";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 
 export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
@@ -49,7 +49,7 @@ export async function serve(t: TestContext, program: string, args: (port: number
     stdio: ["ignore", "ignore", "inherit"],
   });
   // After SIGKILL, the processes that wrangler has started would stay.
-  t.after(() => child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL"));
+  t.onTestFinished(() => child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL"));
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
     fetch(url + path, { headers: { "cf-connecting-ip": address } });

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import { afterAll, beforeAll, test } from "vitest";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
 const PROGRAMS = ["node@20.16.0", BUN, "deno@2.9.6", ...WORKERD];
@@ -34,7 +34,7 @@ let redis: Awaited<ReturnType<typeof startRedis>>;
 let service: TidegateProcess;
 let serviceUrl: string;
 
-before(async () => {
+beforeAll(async () => {
   await install(PROGRAMS, LIBRARIES);
   redis = await startRedis();
   service = await startTidegate(`
@@ -46,7 +46,7 @@ policies:
 `);
   serviceUrl = `http://127.0.0.1:${service.httpPort}`;
 });
-after(() => Promise.all([redis?.stop(), service?.stop()]));
+afterAll(() => Promise.all([redis?.stop(), service?.stop()]));
 
 /** The result of the sources in this Node. */
 const library = await (await import(import.meta.resolve("./programs/library.mjs"))).useLibrary();
@@ -148,7 +148,7 @@ test("workerd runs the documented servers, with the modules of Node", async (t) 
 
 test("workerd without the modules of Node", async (t) => {
   const proxy = await startFaultProxy({ target: service.httpPort });
-  t.after(() => proxy.stop());
+  t.onTestFinished(() => proxy.stop());
   const flags = '"no_nodejs_compat", "no_nodejs_compat_v2"';
   const get = await serveWorker(t, "worker.mjs", `http://127.0.0.1:${proxy.port}`, flags);
   const text = async (path: string) => (await get(path, "192.0.2.3")).text();
@@ -180,7 +180,7 @@ test("workerd without the modules of Node", async (t) => {
 
 test("Chromium runs a bundle of the library and one of the client", async (t) => {
   const browser = await launchChromium();
-  t.after(() => browser.close());
+  t.onTestFinished(() => browser.close());
   const page = await browser.newPage();
   const evaluate = async (entry: string, code: string) =>
     page.evaluate(

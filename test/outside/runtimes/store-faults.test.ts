@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { durableObjectStore } from "tidegate/cloudflare";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { REDIS_CAUSES } from "../../behaviour/store-faults/redis-causes.ts";
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
@@ -38,7 +38,7 @@ const SERVERLESS_CAUSES = {
 
 async function startObjects(context: TestContext) {
   const workerd = await serveIsolates("objects.mjs", 1);
-  context.after(workerd.kill);
+  context.onTestFinished(workerd.kill);
   const url = workerd.urls[0]!;
   const network = await startNetwork(context, Number(new URL(url).port));
   const getByName = (name: string) => ({
@@ -88,10 +88,10 @@ faultSuite("Durable Objects", startObjects, {
 
 async function startUpstash(context: TestContext) {
   const server = await startRedis();
-  context.after(() => server.stop());
+  context.onTestFinished(() => server.stop());
   async function serve(token = PASSWORD) {
     const front = await startRestFront(server, token);
-    context.after(front.stop);
+    context.onTestFinished(front.stop);
     return front;
   }
   const front = await serve();
@@ -117,7 +117,7 @@ faultSuite("Upstash", startUpstash, {
   ...REDIS_CAUSES,
   flood({ bypass, context }) {
     // The REST server shares this process with the flood, so a busy machine can delay one of its answers for a second.
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     bypass();
   },
   async password({ replace }) {

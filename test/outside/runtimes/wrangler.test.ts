@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { bin, env, install, project, run, serve } from "./project.ts";
 
@@ -13,7 +12,7 @@ const WRANGLER = "wrangler@4.173.1";
 
 Object.assign(env, { WRANGLER_SEND_METRICS: "false", XDG_CONFIG_HOME: project });
 
-test("wrangler bundles and serves the example", { skip: onlyRelease }, async (t) => {
+test("wrangler bundles and serves the example", { tags: "release" }, async (t) => {
   await install([], [WRANGLER]);
   cpSync(join(ROOT, "examples/cloudflare"), project, { recursive: true });
   assert.match(await run(bin("wrangler"), "deploy", "--dry-run"), /COUNTS \(TidegateCounts\)/);

@@ -1,14 +1,13 @@
 // Idle processes send no more commands than docs/redis.md says. A busy machine only lowers the counts.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { sleep, systemTimers } from "tidegate-control/base";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { startDashboard, startTidegate } from "tidegate-test-support/tidegate-process";
+import { describe, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 
 const MINUTES_A_MONTH = 30 * 24 * 60;
@@ -32,12 +31,12 @@ const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }
   "`tidegate dashboard`": (store) => startDashboard(JSON.stringify({ store }), []),
 };
 
-describe("commands of an idle process", { skip: onlyRelease, concurrency: true }, () => {
+describe("commands of an idle process", { tags: "release", concurrent: true }, () => {
   for (const [name, start] of Object.entries(SET_UPS)) {
     test(name, async (t) => {
       const redis = await startRedis();
       const node = await start(redis.url);
-      t.after(() => node.stop().then(redis.stop));
+      t.onTestFinished(() => node.stop().then(redis.stop));
       await sleep(15_000, systemTimers);
       const sources: string[] = [];
       const monitor = await redis.client.monitor();
@@ -52,7 +51,7 @@ describe("commands of an idle process", { skip: onlyRelease, concurrency: true }
         sources,
       ].entries()) {
         const millions = (length * MINUTES_A_MONTH) / 1e6;
-        t.diagnostic(`${millions.toFixed(1)} million a month`);
+        t.annotate(`${millions.toFixed(1)} million a month`);
         assert.ok(millions <= 1.1 * Number(stated[index + 1]));
       }
     });

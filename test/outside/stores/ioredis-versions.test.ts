@@ -3,9 +3,9 @@
 import { execFile } from "node:child_process";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { describe } from "node:test";
 import { promisify } from "node:util";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe } from "vitest";
 import { ioredisOptions } from "../../behaviour/integration/ioredis-options.ts";
 
 for (const version of ["5.0.6", "5.4.1", "6.2.0"]) {

@@ -2,11 +2,11 @@
 // commit also saves all earlier ones.
 
 import assert from "node:assert/strict";
-import { after, type TestContext, test } from "node:test";
 import { calendarWindow, fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
+import { afterAll, type TestContext, test, vi } from "vitest";
 import { DataMark } from "../../../packages/tidegate/src/stores/sql/data-mark.ts";
 import { api, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
@@ -17,15 +17,15 @@ const server = await startPostgres([
   "bgwriter_lru_maxpages=0",
   "autovacuum=off",
 ]);
-after(() => server.stop());
-after(extendTimeouts());
+afterAll(() => server.stop());
+afterAll(extendTimeouts());
 const open = opener(server.url);
 const hour = [fixedWindow({ name: "hour", limit: LIMIT, window: "1h", start: "first-request" })];
 const month = [calendarWindow({ name: "month", limit: LIMIT, per: "month" })];
 const crash = () => server.kill().then(server.start);
 /** A mark makes its commit durable, and so would hide a call that does not. */
 const omitMarks = (context: TestContext) =>
-  context.mock.method(DataMark.prototype, "isDue", () => false);
+  vi.spyOn(DataMark.prototype, "isDue").mockImplementation(() => false);
 
 interface Case {
   readonly policy?: Partial<PolicyOptions>;
@@ -124,7 +124,7 @@ test("kill -9 can lose the last checks of a short limit, but no mark", async (co
 test("a quota gets a warning if no commit of its role waits for the disk", async (context) => {
   const lax = await startPostgres(["synchronous_commit=off"]);
   const { limiter, warnings } = open(context, { url: lax.url });
-  context.after(() => lax.stop());
+  context.onTestFinished(() => lax.stop());
   await take(limiter, "k");
   const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
   assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { Socket } from "node:net";
-import { after, test } from "node:test";
 import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
 import { betterAuthStorage } from "tidegate/drop-in";
@@ -13,6 +12,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import { afterAll, test, vi } from "vitest";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import {
   PostgresSession,
@@ -23,7 +23,7 @@ import { blockProcess } from "../../behaviour/store-faults/busy-start.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);
-after(() => server.stop());
+afterAll(() => server.stop());
 await server.query(postgresSchema());
 const open = opener(server.url);
 
@@ -46,14 +46,14 @@ test("wrong options are rejected, without the password", () => {
 });
 
 test("a check works inside a transaction that fills the application's pool", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const pool = createPool(server.url, { max: 1, types: { getTypeParser: () => () => "parsed" } });
   const limiter = createLimiter({
     store: postgresStore({ config: pool.options }),
     policies: { api: patiently(api) },
     telemetry: { onWarning() {} },
   });
-  context.after(() => limiter.close().then(() => pool.end()));
+  context.onTestFinished(() => limiter.close().then(() => pool.end()));
   const client = await pool.connect();
   await client.query("BEGIN READ ONLY");
   const source = await take(limiter, "inside");
@@ -67,7 +67,7 @@ test("by default, a limit holds while the application fills PgBouncer's pool", a
   for (let count = 0; count < 3; count += 1) await hold(context, bouncer.url, "SELECT");
   const limits = [fixedWindow({ limit: 20, window: "36500d" })];
   const { limiter } = open(context, { url: bouncer.url, table: "pooled", api: { limits } });
-  context.after(() => bouncer.stop());
+  context.onTestFinished(() => bouncer.stop());
   let allowed = 0;
   for (let count = 0; count < 400; count += 1)
     if ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
@@ -75,7 +75,7 @@ test("by default, a limit holds while the application fills PgBouncer's pool", a
 });
 
 test("no key is in the text of a statement, and no other role can reach the table", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await server.query("CREATE DATABASE open");
   const url = server.url.replace(/postgres$/, "open");
   await (
@@ -85,12 +85,12 @@ test("no key is in the text of a statement, and no other role can reach the tabl
       "CREATE ROLE anon; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO anon",
     )
   )();
-  const { mock } = context.mock.method(pg.Client.prototype, "query");
+  const { mock } = vi.spyOn(pg.Client.prototype, "query");
   const { limiter } = open(context, { url });
   await Promise.all(["192.0.2.1", "192.0.2.2"].map((key) => take(limiter, key)));
   await limiter.usage({ policy: "api", key: "192.0.2.1" });
   await limiter.reset({ policy: "api", key: "192.0.2.1" });
-  const sql = mock.calls.map((call) => Reflect.get(Object(call.arguments[0]), "text")).join();
+  const sql = mock.calls.map((call) => Reflect.get(Object(call[0]), "text")).join();
   assert.match(sql, /INSERT INTO/);
   assert.doesNotMatch(sql, /192\.0/);
   await assert.rejects(
@@ -100,7 +100,7 @@ test("no key is in the text of a statement, and no other role can reach the tabl
 });
 
 test("a role that cannot create the table gets the SQL, and a missing permission is named", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await server.query("CREATE ROLE app LOGIN");
   const ping = () => open(context, { role: "app", table: "migrated.counts" }).limiter.ping();
   const { message } = await ping().catch((error) => error);
@@ -117,7 +117,7 @@ function createRole(role: string, options = "") {
 }
 
 test("usage fails if row security hides the rows", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await server.query(postgresSchema("hidden"));
   await createRole("blind");
   const { limiter } = open(context, { role: "blind", table: "hidden" });
@@ -130,7 +130,7 @@ const sessionsOf = (role: string) =>
   server.query(`SELECT pid FROM pg_stat_activity WHERE usename = '${role}'`);
 
 test("a locked table is an outage, in which the store keeps its one connection", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await createRole("waiting");
   const { limiter } = open(context, { role: "waiting" });
   await take(limiter, "table");
@@ -150,7 +150,7 @@ test("commits that wait for a missing standby leave no connections behind", asyn
     await server.query(`ALTER SYSTEM SET synchronous_standby_names = '${name}'`);
     await server.query("SELECT pg_reload_conf()");
   };
-  context.after(() => setStandby(""));
+  context.onTestFinished(() => setStandby(""));
   await setStandby("gone");
   await eventually(async () => assert.equal(await take(limiter, "standby"), "fail-closed"));
   for (let count = 0; count < 5; count += 1)
@@ -159,7 +159,7 @@ test("commits that wait for a missing standby leave no connections behind", asyn
 });
 
 test("a server that calls itself PGlite is rejected, and keeps no connection", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await createRole("lite");
   await server.query(`ALTER ROLE lite SET search_path = public, pg_catalog;
     CREATE FUNCTION public.version() RETURNS text RETURN 'PostgreSQL 19.0 (PGlite 0.6.3)'`);
@@ -175,7 +175,7 @@ async function createSecuredRole(name: string, password: string): Promise<void> 
 }
 
 test("a placeholder from a function or PGPASSWORD is rejected, even if the server accepts it", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const placeholder = `\${DB_PASSWORD}`;
   await createSecuredRole("guessed", placeholder);
   const { hostname: host, port, pathname } = new URL(server.url);
@@ -186,12 +186,12 @@ test("a placeholder from a function or PGPASSWORD is rejected, even if the serve
   };
   await eventually(() => isRejected({ ...login, password: async () => placeholder }));
   process.env.PGPASSWORD = placeholder;
-  context.after(() => delete process.env.PGPASSWORD);
+  context.onTestFinished(() => delete process.env.PGPASSWORD);
   await isRejected(login);
 });
 
 test("a login without the password leaves no socket open", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await createSecuredRole("secured", "secret");
   await eventually(async () => {
     const socket = new Socket();
@@ -218,13 +218,13 @@ test("a call that queues behind a silent connection succeeds, although the proce
   const proxy = await startFaultProxy({ target: server.port });
   const connectionString = server.url.replace(`:${server.port}`, `:${proxy.port}`);
   const database = new InPostgres({ connectionString }, "tidegate.counts");
-  context.after(() => proxy.stop().then(() => database.close()));
+  context.onTestFinished(() => proxy.stop().then(() => database.close()));
   const store = new InRows(database);
   await proxy.turn({ kind: "mute" });
   // The pool goes on waiting for this connection, and has no room for another.
   await assert.rejects(store.ping(), /a transaction took more than/);
   await proxy.turn({ kind: "pass" });
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const queued = store.ping();
   setImmediate(blockProcess);
   await queued;
@@ -241,7 +241,7 @@ test("a limiter that closes during a pause leaves no connection open", async (co
 });
 
 test("eight nodes create the table at once, and counts go beyond 2^31", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const nodes = Array.from({ length: 8 }, () => open(context, { table: "created.counts" }).limiter);
   const sources = await Promise.all(nodes.map((limiter) => take(limiter, "k", 2 ** 31)));
   assert.deepEqual(new Set(sources), new Set(["store"]));
@@ -249,7 +249,7 @@ test("eight nodes create the table at once, and counts go beyond 2^31", async (c
 });
 
 test("the longest key and id fit the index, and unused rows leave nothing behind", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const { limiter } = open(context, { table: "long" });
   const text = (length: number) =>
     String.fromCharCode(...Array.from({ length }, (_, at) => 0x100 + ((at * 7_919) % 0xd000)));
@@ -262,12 +262,12 @@ test("the longest key and id fit the index, and unused rows leave nothing behind
 });
 
 test("a running pg_dump delays no check, not even that of a new node", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await server.query(`INSERT INTO tidegate.counts
     SELECT 'filler' || n, repeat('x', 1000), 1e12 FROM generate_series(1, 20000) n`);
   // Nobody reads its output, so it stays in the middle of the table.
   const dump = spawn("pg_dump", [server.url, "--table", "tidegate.counts"]);
-  context.after(() => dump.kill("SIGKILL"));
+  context.onTestFinished(() => dump.kill("SIGKILL"));
   const copies = async () =>
     (await server.query("SELECT FROM pg_stat_activity WHERE query LIKE 'COPY%'")).length;
   await eventually(async () => assert.equal(await copies(), 1));
@@ -277,7 +277,7 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
 });
 
 test("expired rows are deleted in small steps", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   await server.query(`${postgresSchema("old")}
     INSERT INTO tidegate.old SELECT 'k:gone:' || n, 'x', n FROM generate_series(1, 1000) n`);
   const { limiter } = open(context, { table: "old" });
@@ -292,7 +292,7 @@ test("expired rows are deleted in small steps", async (context) => {
 
 for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fail-closed" })) {
   test(`a check counts once if the answer to its ${statement} is lost`, async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const { limiter } = open(context, {});
     await take(limiter, "connected");
     let lost = 0;
@@ -303,7 +303,7 @@ for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fai
       lost += 1;
       return run.call(this, ["SELECT pg_terminate_backend(pg_backend_pid())"]);
     }
-    context.mock.method(PostgresSession.prototype, "run", lose);
+    vi.spyOn(PostgresSession.prototype, "run").mockImplementation(lose);
     assert.equal(await take(limiter, statement), source);
     assert.equal(lost, 1);
     assert.equal(await used(limiter, statement), 1);
@@ -313,7 +313,7 @@ for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fai
 test("the onStoreFailure of a drop-in store wins over the default of PostgreSQL", async (context) => {
   const store = postgresStore({ url: "postgres://127.0.0.1:1" });
   const storage = betterAuthStorage({ store, onStoreFailure: "error" });
-  context.after(() => storage.close());
+  context.onTestFinished(() => storage.close());
   await assert.rejects(storage.consume("ann", { window: 60, max: 1 }), {
     code: "STORE_UNAVAILABLE",
   });

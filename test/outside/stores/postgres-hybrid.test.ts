@@ -1,11 +1,11 @@
 // Plain `hybrid` in a real PostgreSQL: its saving on a key that all nodes share, and its bound in a flood.
 
 import assert from "node:assert/strict";
-import { after, type TestContext, test } from "node:test";
 import { type Decision, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { startPostgres } from "tidegate-test-support/postgres-server";
+import { afterAll, type TestContext, test, vi } from "vitest";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { opener, take } from "./postgres-limiter.ts";
 
@@ -13,7 +13,7 @@ const NODES = 5;
 const CHECKS = 2_000;
 
 const server = await startPostgres(["fsync=off"]);
-after(() => server.stop());
+afterAll(() => server.stop());
 await server.query(postgresSchema());
 const open = opener(server.url);
 
@@ -50,7 +50,7 @@ const countOnCredit = (decisions: readonly Decision[]) =>
   decisions.filter(({ allowed, source }) => allowed && source === "credit").length;
 
 test("on a shared key, hybrid needs less than a fifth of the transactions of central", async (context) => {
-  const { mock } = context.mock.method(InPostgres.prototype, "transact");
+  const { mock } = vi.spyOn(InPostgres.prototype, "transact");
   const limits = [tokenBucket({ capacity: 5_000, refill: "5000/m" })];
   const transactions = { central: 0, hybrid: 0 };
   for (const coordination of ["central", "hybrid"] as const) {
@@ -59,9 +59,9 @@ test("on a shared key, hybrid needs less than a fifth of the transactions of cen
     const decisions = await sendChecks(nodes, coordination);
     // The last payments count too.
     await Promise.all(nodes.map((node) => node.close()));
-    transactions[coordination] = mock.callCount();
-    context.diagnostic(
-      `${coordination}: ${CHECKS} checks, ${mock.callCount()} transactions, ${countOnCredit(decisions)} on credit`,
+    transactions[coordination] = mock.calls.length;
+    context.annotate(
+      `${coordination}: ${CHECKS} checks, ${mock.calls.length} transactions, ${countOnCredit(decisions)} on credit`,
     );
   }
   assert.ok(transactions.hybrid < transactions.central / 5, JSON.stringify(transactions));
@@ -78,7 +78,7 @@ for (const [refill, periodMs] of [
     const decisions = await sendChecks(nodes, refill);
     const bound = 1.25 * 400 * (1 + (performance.now() - startedMs) / periodMs);
     const allowed = decisions.filter((decision) => decision.allowed).length;
-    context.diagnostic(`${allowed} allowed, ${countOnCredit(decisions)} on credit`);
+    context.annotate(`${allowed} allowed, ${countOnCredit(decisions)} on credit`);
     assert.ok(countOnCredit(decisions) > 0);
     assert.ok(allowed >= 0.75 * 400 && allowed <= bound, `${allowed} allowed, bound ${bound}`);
   });

@@ -1,7 +1,6 @@
 // Limiters and sessions on a PostgreSQL, for the tests of its faults.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import pg from "pg";
 import {
   createLimiter,
@@ -13,6 +12,7 @@ import {
 import { postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { patiently } from "tidegate-test-support/patient";
+import type { TestContext } from "vitest";
 
 export const LIMIT = 2 ** 40;
 export const api = { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] };
@@ -29,7 +29,7 @@ export function opener(serverUrl: string) {
       policies: { api: more.api ?? patiently(api) },
       telemetry: { onWarning: (warning) => warnings.push(warning) },
     });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     return { limiter, warnings };
   };
 }
@@ -38,7 +38,7 @@ export function opener(serverUrl: string) {
 export async function hold(context: TestContext, url: string, sql: string) {
   const holder = new pg.Client(url).on("error", () => {});
   await holder.connect();
-  context.after(() => holder.end());
+  context.onTestFinished(() => holder.end());
   await holder.query(`BEGIN; ${sql}`);
   return () => holder.query("COMMIT");
 }

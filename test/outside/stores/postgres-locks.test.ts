@@ -2,20 +2,20 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { after, test } from "node:test";
 import { fixedWindow, type Limiter } from "tidegate";
 import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
+import { afterAll, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);
-after(() => server.stop());
+afterAll(() => server.stop());
 await server.query(postgresSchema());
 const open = opener(server.url);
 
@@ -54,7 +54,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 
   test(`${coordination}: 30 distant nodes on one key allow its limit, and no more`, async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const proxy = await startFaultProxy({ target: server.port });
     const url = server.url.replace(`${server.port}`, `${proxy.port}`);
     const policy = {
@@ -63,7 +63,7 @@ for (const coordination of ["central", "hybrid"] as const) {
       coordination,
     };
     const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }));
-    context.after(() => proxy.stop());
+    context.onTestFinished(() => proxy.stop());
     await proxy.turn({ kind: "delay", ms: 10 });
     let allowed = 0;
     const check = async ({ limiter }: { limiter: Limiter }) => {
@@ -81,7 +81,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 }
 
 test("a locked key is read and denied without the lock; its changes wait, and keep their order", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const { limiter } = open(context, {});
   const request = { policy: "api", key: "full" };
   await take(limiter, "full", LIMIT - 1);
@@ -101,7 +101,7 @@ test("a locked key is read and denied without the lock; its changes wait, and ke
 
 for (const size of [1, 3, 20]) {
   test(`${size} busy keys: a check adds one version of its row, and survives its deletion`, async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const table = `tidegate.busy_${size}`;
     const { limiter } = open(context, { table });
     const keys = Array.from({ length: size }, (_, index) => `k${index}`);
@@ -122,7 +122,7 @@ for (const size of [1, 3, 20]) {
 }
 
 test("nodes that lock the same rows, old and new ones, count exactly and never deadlock", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const nodes = Array.from({ length: 4 }, () => open(context, { table: "mixed" }).limiter);
   const counts = new Map<string, number>();
   const run = async (limiter: Limiter, node: number) => {
@@ -143,7 +143,7 @@ test("nodes that lock the same rows, old and new ones, count exactly and never d
 });
 
 test("a node that freezes with a lock loses it, and its check counts once afterwards", async (context) => {
-  context.after(extendTimeouts());
+  context.onTestFinished(extendTimeouts());
   const { limiter: other } = open(context, {});
   await take(other, "frozen");
   const database = new InPostgres({ connectionString: server.url }, "tidegate.counts");

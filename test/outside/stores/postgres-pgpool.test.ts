@@ -1,10 +1,10 @@
 // Pgpool-II can answer a SELECT from its cache, or send it to a standby. Neither may happen to the store's statements.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
 import { postgresSchema } from "tidegate/postgres";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgpool, startPostgres, startStandby } from "tidegate-test-support/postgres-server";
+import { afterAll, test } from "vitest";
 import { opener, take, used } from "./postgres-limiter.ts";
 
 const IGNORES_COMMENTS = "allow_sql_comments = on";
@@ -20,7 +20,7 @@ const CONFIGURATIONS = {
   "a list of writing functions": [IGNORES_COMMENTS, BALANCES_AFTER_WRITES, LISTS_FUNCTIONS],
 };
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 const primary = await startPostgres(["fsync=off"]);
 await primary.query(`${postgresSchema()}; CREATE EXTENSION pg_stat_statements`);
 
@@ -30,14 +30,14 @@ const standby = await startStandby(primary, [
   "recovery_min_apply_delay=1h",
   "shared_preload_libraries=pg_stat_statements",
 ]);
-after(() => standby.stop().then(primary.stop));
+afterAll(() => standby.stop().then(primary.stop));
 const open = opener(primary.url);
 
 for (const [name, settings] of Object.entries(CONFIGURATIONS)) {
   test(`behind Pgpool with ${name}, each read has the latest count`, async (context) => {
     const pgpool = await startPgpool(primary, standby, settings);
     const pooled = open(context, { url: pgpool.url }).limiter;
-    context.after(() => pgpool.stop());
+    context.onTestFinished(() => pgpool.stop());
     await standby.query("SELECT pg_stat_statements_reset()");
 
     // This limiter bypasses Pgpool, so its writes do not invalidate the cache.

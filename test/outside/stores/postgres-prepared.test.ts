@@ -1,23 +1,23 @@
 // Prepared statements cost no check, and neither they nor the store's settings disturb the application.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
 import pg from "pg";
 import { fixedWindow } from "tidegate";
 import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
+import { afterAll, test, vi } from "vitest";
 import {
   PostgresSession,
   type Statement,
 } from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
 import { hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 const server = await startPostgres(["fsync=off", "autovacuum=off"]);
 const bouncer = await startPgBouncer(server);
-after(() => bouncer.stop().then(server.stop));
+afterAll(() => bouncer.stop().then(server.stop));
 const open = opener(server.url);
 const api = patiently({
   limits: [fixedWindow({ limit: LIMIT, window: "1h", start: "first-request" })],
@@ -48,7 +48,7 @@ for (const last of ["SELECT", "COMMIT"]) {
       if (statements.at(-1)![0].startsWith(last)) await run.call(this, ["DEALLOCATE ALL"]);
       return run.apply(this, statements);
     }
-    context.mock.method(PostgresSession.prototype, "run", lose);
+    vi.spyOn(PostgresSession.prototype, "run").mockImplementation(lose);
     assert.deepEqual([await take(limiter, last), await used(limiter, last)], ["store", 11]);
   });
 }
@@ -63,13 +63,11 @@ test("a migration that changes the type of a column costs no check", async (cont
 test("statements are parsed once, and use the index although the table was empty", async (context) => {
   await server.query(postgresSchema("small"));
   await server.query("VACUUM ANALYZE tidegate.small");
-  const { mock } = context.mock.method(pg.Connection.prototype, "parse");
+  const { mock } = vi.spyOn(pg.Connection.prototype, "parse");
   const { limiter } = open(context, { api, table: "small" });
   for (let count = 0; count < 50; count += 1) await take(limiter, `${count}`);
   await limiter.close();
-  const parsed = mock.calls
-    .map((call) => call.arguments[0]!.text)
-    .filter((sql) => sql.includes("small"));
+  const parsed = mock.calls.map((call) => call[0]!.text).filter((sql) => sql.includes("small"));
   assert.deepEqual(parsed, [...new Set(parsed)]);
   const sql =
     "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'small' AND n_tup_ins >= 50";

@@ -2,13 +2,13 @@
 // processes; also behind PgBouncer. `npm run test:release` runs more histories.
 
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { afterAll, test } from "vitest";
 import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
@@ -32,7 +32,7 @@ const bouncer = await startPgBouncer(server);
 await server.query(`CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0`);
 await server.query(postgresSchema());
 const latin = server.url.replace(/postgres$/, "latin");
-after(async () => {
+afterAll(async () => {
   await bouncer.stop();
   await server.stop();
 });

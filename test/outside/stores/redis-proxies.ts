@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { typed } from "../proxies/envoy-process.ts";
 
 /** Returns a command line, and may write files into the directory. */
@@ -23,7 +23,7 @@ export async function startProgram(context: TestContext, program: Program): Prom
   const exited = once(child, "exit");
   const kill = () => child.kill("SIGKILL");
   process.on("exit", kill);
-  context.after(async () => {
+  context.onTestFinished(async () => {
     process.off("exit", kill);
     kill();
     await exited;

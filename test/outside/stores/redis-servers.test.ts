@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { after, before, type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
 import {
   concurrency,
@@ -18,6 +17,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
+import { afterAll, beforeAll, type TestContext, test } from "vitest";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { ThroughRedis } from "../../../packages/control/src/cluster/through-redis.ts";
 import { redisClaims } from "../../../packages/server/src/node/cluster/redis-claims.ts";
@@ -36,11 +36,11 @@ const policies = patient({
 
 let shards: RedisServer[];
 let prefixes = 0;
-after(extendTimeouts());
-before(async () => {
+afterAll(extendTimeouts());
+beforeAll(async () => {
   shards = await Promise.all([1, 2, 3].map(() => startRedis()));
 });
-after(() => Promise.all(shards.map((shard) => shard.stop())));
+afterAll(() => Promise.all(shards.map((shard) => shard.stop())));
 const ports = () => shards.map(({ port }) => port);
 
 function open(context: TestContext, options: RedisStoreOptions) {
@@ -51,7 +51,7 @@ function open(context: TestContext, options: RedisStoreOptions) {
       void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
   };
   const limiter = createLimiter({ store: redisStore(options), policies, telemetry });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   return Object.assign(limiter, { warnings });
 }
 
@@ -114,7 +114,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
   for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
     const node = { name: "node", report: async () => "" };
     const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
-    context.after(() => redis.close());
+    context.onTestFinished(() => redis.close());
     const head = { digest: 0, secret: "s", compactedAt: "", lastAt: "2027-01-31T12:00:00.000Z" };
     assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
     const page = { ...head, digest: 7, position: 1, isLast: true };
@@ -145,7 +145,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
   await Promise.all([one.service.drain(), other.service.drain()]);
   const store = protocolOf(redisStore({ url, prefix: `nodes${prefixes}` })) as SharedTestStore;
   store.attach(undefined);
-  context.after(() => store.detach(undefined));
+  context.onTestFinished(() => store.detach(undefined));
   await store.announce("one", 60_000, "api");
   assert.deepEqual(await store.announce("other", 60_000, "api"), [["api", 2]]);
 }
@@ -172,7 +172,7 @@ for (const proxy of [envoy, twemproxy]) {
       );
       const plain = { protocol: 2, enableReadyCheck: false, disableClientInfo: true } as const;
       const client = new Redis(url, plain);
-      context.after(() => client.disconnect());
+      context.onTestFinished(() => client.disconnect());
       assert.deepEqual(await assertExact(context, { client }), []);
       client.disconnect();
       await assertShared(context, url);
@@ -194,7 +194,7 @@ for (const proxy of [envoy, twemproxy]) {
 
   test(`${proxy.name}: a server that has lost its data is reported`, async (context) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const url = await startProgram(context, proxy([shards[0]!.port, redis.port], true));
     const limiter = open(context, { url, prefix: `lost-${proxy.name}` });
     const checkEach = async () => {
@@ -212,7 +212,7 @@ for (const proxy of [envoy, twemproxy]) {
 
   test(`${proxy.name} over one server keeps all keys in one call, and shows eviction`, async (context) => {
     const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     const url = await startProgram(context, proxy([redis.port], false));
     assert.deepEqual(await assertExact(context, { url }), ["TIDEGATE_REDIS_EVICTS"]);
     const calls = /cmdstat_evalsha:calls=(\d+)/.exec(await redis.client.info("commandstats"))![1];

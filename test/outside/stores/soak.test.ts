@@ -1,12 +1,11 @@
 // The shortest soak of applications: each kind of event once. `npm run explore -- soak 30m` is the long one.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { onlyRelease } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { soak } from "../../behaviour/soak/soak.ts";
 
-describe("a short soak of applications", { concurrency: true, skip: onlyRelease }, () => {
+describe("a short soak of applications", { concurrent: true, tags: "release" }, () => {
   for (const setup of ["postgres", "dashboard"] as const) {
     test(`${setup}: usage shows the callers' count after each event`, async () => {
       const { calls, exhausted, exhaustedOnCredit } = await soak({

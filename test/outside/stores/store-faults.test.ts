@@ -5,13 +5,13 @@ import { execFile } from "node:child_process";
 import { statSync, writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import pg from "pg";
 import { createLimiter, fixedWindow } from "tidegate";
 import { postgresSchema, postgresStore } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { type PostgresServer, startPostgres } from "tidegate-test-support/postgres-server";
+import { type TestContext, test } from "vitest";
 import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/network.ts";
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { faultSuite } from "../../behaviour/store-faults/suite.ts";
@@ -19,7 +19,7 @@ import { faultSuite } from "../../behaviour/store-faults/suite.ts";
 async function start(context: TestContext) {
   async function serve() {
     const server = await startPostgres();
-    context.after(() => server.stop());
+    context.onTestFinished(() => server.stop());
     await server.query(`CREATE ROLE app LOGIN; GRANT CREATE ON DATABASE postgres TO app;
       SET ROLE app; ${postgresSchema()}`);
     return server;
@@ -140,7 +140,7 @@ test("PostgreSQL: the default timeout is 250 ms", async (context) => {
     policies: { api: { limits: [fixedWindow({ limit: 100, window: "1h" })] } },
     telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs), onWarning() {} },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   await eventually(async () => {
     await limiter.check({ policy: "api", key: "k" });
     assert.equal(timeouts[0], 250);

@@ -1,11 +1,10 @@
 // The drop-in stores in older versions of their hosts. old-application.test.ts has the throttlers that are rejected.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import express from "express";
 import { memoryStore } from "tidegate";
 import { betterAuthStorage, expressRateLimitStore, nestThrottlerStorage } from "tidegate/drop-in";
-import { onlyRelease as skip } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import { createController } from "../../../packages/tidegate/test/middleware/nest-application.ts";
 import {
@@ -57,7 +56,7 @@ for (const version of ["6.0.0", "6.8.0"]) {
       };
       const app = await NestFactory.create(root, { logger: false, abortOnError: false });
       const { url, close } = await listen((await app.init()).getHttpServer());
-      t.after(() => close().then(() => app.close()));
+      t.onTestFinished(() => close().then(() => app.close()));
       return `${url}/orders`;
     });
   });
@@ -86,7 +85,7 @@ for (const version of ["1.6.34", "1.7.0"]) {
         res.set("retry-after", response.headers.get("x-retry-after")).sendStatus(response.status);
       });
       const { url, close } = await listen(app);
-      t.after(() => Promise.all([close(), customStorage.close()]));
+      t.onTestFinished(() => Promise.all([close(), customStorage.close()]));
       return url;
     });
   });

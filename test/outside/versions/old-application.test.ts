@@ -3,22 +3,21 @@
 import assert from "node:assert/strict";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, describe, test } from "node:test";
 import { packPackages } from "tidegate-test-support/packed";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { install } from "./install.ts";
 
-describe("an application", { skip: onlyRelease }, () => {
+describe("an application", { tags: "release" }, () => {
   const packed = temporaryFolder("packed");
   let tarballs: string[];
   let redis: RedisServer;
-  before(async () => {
+  beforeAll(async () => {
     tarballs = [...(await packPackages(packed, ["tidegate", "dashboard-agent"])).values()];
     redis = await startRedis();
   });
-  after(() => redis.stop());
+  afterAll(() => redis.stop());
 
   function installApplication(...packages: string[]) {
     const project = install(...tarballs, ...packages);

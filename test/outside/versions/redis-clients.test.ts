@@ -1,11 +1,10 @@
 // The last three major versions of each Redis client keep the store's contract, also through an outage.
 
-import { describe } from "node:test";
 import { redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { describe } from "vitest";
 import {
   ioredisClients,
   nodeRedisClients,
@@ -37,7 +36,7 @@ function contracts(clients: Record<string, OpenClient>, options: Record<string, 
 }
 
 for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
-  describe(`ioredis ${version}`, { skip: onlyRelease }, () => {
+  describe(`ioredis ${version}`, { tags: "release" }, () => {
     const { default: Redis, Cluster } = install(`ioredis@${version}`).require("ioredis");
     const clients = ioredisClients({ Redis, Cluster });
     contracts(clients, { keyPrefix: "app:" });
@@ -52,7 +51,7 @@ for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
 }
 
 for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
-  describe(`redis ${version}`, { skip: onlyRelease }, () => {
+  describe(`redis ${version}`, { tags: "release" }, () => {
     const clients = nodeRedisClients(install(`redis@${version}`).require("redis"));
     const { server, cluster } = clients;
     contracts(

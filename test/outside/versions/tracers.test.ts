@@ -2,12 +2,11 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { test } from "vitest";
 import { install } from "./install.ts";
 
 const TRACERS = {
@@ -17,7 +16,7 @@ const TRACERS = {
 
 for (const [tracer, name] of Object.entries(TRACERS)) {
   test(`under ${tracer}, requests keep their context, and get no shared span`, {
-    skip: onlyRelease,
+    tags: "release",
   }, async (t) => {
     const { folder } = install(name, "ioredis@5.8");
     const [redis, postgres, service] = await Promise.all([
@@ -27,7 +26,7 @@ for (const [tracer, name] of Object.entries(TRACERS)) {
         "policies: { api: { limits: [{ algorithm: fixed-window, limit: 99, window: 1s }] } }",
       ),
     ]);
-    t.after(() => Promise.all([redis.stop(), postgres.stop(), service.stop()]));
+    t.onTestFinished(() => Promise.all([redis.stop(), postgres.stop(), service.stop()]));
     const serviceUrl = `http://127.0.0.1:${service.httpPort}`;
     const { stdout } = await promisify(execFile)(process.execPath, [
       "--conditions=@tidegate/source",

@@ -1,10 +1,10 @@
 // Runs or compiles every code block of every Markdown file. docs/contributing/writing-docs.md has the rules.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
-import { onlyLong, onlyRelease } from "tidegate-test-support/size";
+import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { allFiles, ROOT } from "../../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
@@ -59,7 +59,7 @@ for (const { page, blocks } of pages) {
 
 // A syntax error on any page also fails "a wrong import": the compiler then checks no types.
 for (const { name, page, blocks, message } of MISTAKES) {
-  test(`a page with ${name} fails`, { skip: onlyLong }, async () => {
+  test(`a page with ${name} fails`, { tags: "long" }, async () => {
     const checked = checkPage(page, blocks).then(() => runExamples(page, blocks));
     await assert.rejects(checked, message);
   });

@@ -1,7 +1,7 @@
 // The table of contents is complete. The sidebar of the site is made from it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { allFiles, read } from "../../tidy/repository-files.ts";
 
 test("docs/README.md lists every page", () => {

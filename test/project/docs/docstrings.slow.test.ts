@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { compile, type Program } from "./programs.ts";
 

@@ -1,7 +1,6 @@
 // The code of docs/recipes/fair-shares.md, in memory and on Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   createLimiter,
   type Decision,
@@ -11,6 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { test } from "vitest";
 import { inEveryWorld } from "../../behaviour/traps/worlds.ts";
 import { loadRecipe } from "./load-recipe.ts";
 
@@ -91,6 +91,6 @@ test("in an outage, each of two nodes allows half of both limits", async (t) => 
       telemetry: { onWarning() {} },
     }),
   );
-  t.after(() => recipe.limiter.close());
+  t.onTestFinished(() => recipe.limiter.close());
   assert.deepEqual([await flood(recipe, "flooder"), await flood(recipe, "acme")], [20, 5]);
 });

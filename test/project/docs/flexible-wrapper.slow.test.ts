@@ -1,7 +1,6 @@
 // The wrapper of docs/coming-from/rate-limiter-flexible.md beside its original, on random options and histories.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { eventually } from "tidegate-test-support/eventually";
@@ -9,6 +8,7 @@ import { fc } from "tidegate-test-support/fast-check";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { importWrapper, START_MS } from "tidegate-test-support/side-by-side";
 import { sized } from "tidegate-test-support/size";
+import { test, vi } from "vitest";
 
 const { RateLimiterMemory, RateLimiterRedis } = flexible;
 const { createRateLimiter, closeRateLimiters } = await importWrapper(
@@ -47,11 +47,11 @@ async function answerOf(
 }
 
 test("in memory, it answers as the original does", async (t) => {
-  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: START_MS });
+  vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: START_MS });
   const property = fc.property(OPTIONS, STEPS, async (options, steps) => {
     const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
     for (const step of steps) {
-      t.mock.timers.tick(step.pauseMs);
+      vi.advanceTimersByTime(step.pauseMs);
       assert.deepEqual(await answerOf(wrapper, step), await answerOf(old, step));
     }
   });
@@ -71,7 +71,7 @@ test("an option that it lacks is rejected", async () => {
 test("on Redis", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
   const storeClient = new Redis(redis.url, { retryStrategy: () => null }).on("error", () => {});
-  t.after(() => Promise.all([closeRateLimiters(), redis.stop()]));
+  t.onTestFinished(() => Promise.all([closeRateLimiters(), redis.stop()]));
 
   await t.test("a burst gets only its points, and a new count starts after the block", async () => {
     const logins = createRateLimiter({

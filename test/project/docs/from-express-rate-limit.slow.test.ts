@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { stripTypeScriptTypes } from "node:module";
 import type { AddressInfo } from "node:net";
-import { type TestContext, test } from "node:test";
 import express, { type Request, type RequestHandler, type Response } from "express";
 import { ipKeyGenerator, type Options, rateLimit as theirs } from "express-rate-limit";
 import { parseList } from "structured-headers";
@@ -23,6 +22,7 @@ import {
   rowsOf,
   sharedLimiterOf,
 } from "tidegate-test-support/side-by-side";
+import { type TestContext, test, vi } from "vitest";
 
 type OwnOptions = Partial<Parameters<typeof rateLimit>[0]>;
 
@@ -40,7 +40,7 @@ async function serve(t: TestContext, middleware: RequestHandler) {
   });
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return (path: number | string = 200, from = "192.0.2.1", signal: AbortSignal | null = null) =>
     fetch(`${url}/${path}`, { headers: { "x-forwarded-for": from }, signal });
@@ -80,7 +80,7 @@ test("the two middlewares of the page answer as with their own stores, although 
   );
   const dropIn: typeof expressRateLimitStore = (options) => {
     const store = expressRateLimitStore(options);
-    t.after(store.shutdown);
+    t.onTestFinished(store.shutdown);
     return store;
   };
   const none = () => undefined;
@@ -249,12 +249,12 @@ row("`store`", async (t) => {
   const gets = await inTurn([0, 1], () =>
     serve(t, rateLimit({ limiter: sharedLimiterOf(t, redis.url, { limits }), policy: "api" })),
   );
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   assert.deepEqual((await statusesOf(gets, [200, 200])).flat(), [200, 200, 429, 429]);
 });
 
 row("`passOnStoreError`", async (t) => {
-  t.mock.method(console, "error", () => {});
+  vi.spyOn(console, "error").mockImplementation(() => {});
   const url = `redis://127.0.0.1:${await freePort()}`;
   const failing = () => ({
     increment: () => Promise.reject(new Error("down")),
@@ -273,7 +273,7 @@ row("`passOnStoreError`", async (t) => {
 row("`validate`", async (t) => {
   const codes: string[] = [];
   const onWarning = ({ code }: { code: string }) => void codes.push(code);
-  t.mock.method(console, "error", onWarning);
+  vi.spyOn(console, "error").mockImplementation(onWarning);
   const untrusting = (middleware: RequestHandler) =>
     express().set("trust proxy", false).use(middleware);
   const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", onWarning });

@@ -213,7 +213,7 @@ row(["`RateLimiterRedis({ storeClient })`", "`inMemoryBlockOnConsumed`"], async 
   const options = { ...FIVE, storeClient: redis.client, inMemoryBlockOnConsumed: 6 };
   const olds = [0, 1].map(() => new RateLimiterRedis(options));
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits: [five] }));
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const answers = await inTurn([0, 1], (node) => both(olds[node]!, limiters[node]!, 3));
   assert.deepEqual(answers, ["yes yes", "no no"]);
   process.kill(redis.pid, "SIGKILL");
@@ -224,7 +224,7 @@ row(["`RateLimiterRedis({ storeClient })`", "`inMemoryBlockOnConsumed`"], async 
 row(["`insuranceLimiter`", "`RLWrapperTimeouts`"], async (t) => {
   const url = `redis://127.0.0.1:${await freePort()}`;
   const storeClient = new Redis(url, { enableOfflineQueue: false }).on("error", () => {});
-  t.after(() => storeClient.disconnect());
+  t.onTestFinished(() => storeClient.disconnect());
   const insuranceLimiter = new RateLimiterMemory(FIVE);
   const insured = new RateLimiterRedis({ ...FIVE, storeClient, insuranceLimiter });
   const local = sharedLimiterOf(t, url, { limits: [five], onStoreFailure: "local" });

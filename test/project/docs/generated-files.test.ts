@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { test } from "vitest";
 import { generatedFiles, ROOT } from "../../../scripts/generate/generated-files.ts";
 
 for (const [path, content] of Object.entries(await generatedFiles())) {

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
-import { test } from "node:test";
 import express from "express";
 import Fastify from "fastify";
 import { createLimiter, tokenBucket } from "tidegate";
 import * as forExpress from "tidegate/express";
 import * as forFastify from "tidegate/fastify";
+import { test } from "vitest";
 
 const PAGE = readFileSync(new URL("../../../docs/middleware.md", import.meta.url), "utf8");
 const ROUTES = ["/orders/:id", "/users/:id"];
@@ -32,7 +32,7 @@ test("Express counts by route", async (t) => {
   const limit = forExpress.rateLimit(optionsOf("Express", forExpress.clientIp));
   for (const route of ROUTES) app.get(route, limit, (_req, res) => res.end());
   const server = app.listen(0);
-  t.after(() => server.close().closeAllConnections());
+  t.onTestFinished(() => server.close().closeAllConnections());
   await assertCountsByRoute(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
 
@@ -40,6 +40,6 @@ test("Fastify counts by route", async (t) => {
   const app = Fastify();
   await app.register(forFastify.rateLimit(optionsOf("Fastify", forFastify.clientIp)));
   for (const route of ROUTES) app.get(route, async () => "");
-  t.after(() => app.close());
+  t.onTestFinished(() => app.close());
   await assertCountsByRoute(await app.listen({ host: "127.0.0.1", port: 0 }));
 });

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { stripTypeScriptTypes } from "node:module";
-import { type TestContext, test } from "node:test";
 import { createLimiter, isCounted, type LimiterOptions, manualClock, slidingLog } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 
 // On a busy machine, an attempt may wait longer for its turn.
 const recipe = stripTypeScriptTypes(
@@ -32,7 +32,7 @@ function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s
     isCounted,
     maxWait,
   );
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   return (verify: () => Promise<boolean>): Promise<number> =>
     logIn({ name: "a*", unlocks: 0 }, "203.0.113.9", verify).catch(() => 500);
 }
@@ -61,10 +61,10 @@ test("an outage is no lockout", async (t) => {
 test("three nodes verify five wrong passwords, also among correct ones", {
   skip: withoutRedis,
 }, async (t) => {
-  t.after(extendTimeouts());
+  t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   const nodes = [1, 2, 3].map(() => startNode(t, { store: redisStore({ url: redis.url }) }));
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const atOnce = (length: number, ...checks: (typeof right)[]) =>
     Promise.all(Array.from({ length }, (_, at) => nodes[at % 3]!(checks[at % checks.length]!)));
 
@@ -76,10 +76,10 @@ test("three nodes verify five wrong passwords, also among correct ones", {
 test("a login succeeds if Redis stops during the password check", {
   skip: withoutRedis,
 }, async (t) => {
-  t.after(extendTimeouts());
+  t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   const logIn = startNode(t, { store: redisStore({ url: redis.url }) });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   assert.equal(await logIn(() => redis.stop().then(right)), 200);
 });
 

@@ -1,12 +1,11 @@
 // The code of docs/recipes/notifications.md, on two nodes and through a stall of Redis.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { createLimiter, type Limiter, type LimiterOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { loadRecipe } from "./load-recipe.ts";
 
 interface Recipe {
@@ -21,16 +20,17 @@ const RECIPIENTS = Array.from({ length: 100 }, (_, index) => `user:${index}`);
 
 function startNode(t: TestContext, replaced: Record<string, unknown>): Recipe {
   const node = loadRecipe<Recipe>("notifications", replaced);
-  t.after(() => node.limiter.close());
+  t.onTestFinished(() => node.limiter.close());
   return node;
 }
 
 for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRedisCluster }))
   test(`${name} stalls: all messages arrive, within the cap or in one digest`, {
-    skip: withoutRedis || onlyRelease,
+    tags: "release",
+    skip: withoutRedis,
   }, async (t) => {
     const redis = await start();
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     const servers = "nodes" in redis ? redis.nodes : [redis];
     const inboxes = new Map(RECIPIENTS.map((to) => [to, [] as string[]]));
     const sources = new Set<string>();

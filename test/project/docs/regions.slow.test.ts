@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { stripTypeScriptTypes } from "node:module";
-import { test } from "node:test";
 import {
   createLimiter,
   type Decision,
@@ -14,6 +13,7 @@ import { redisStore } from "tidegate/redis";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 
 // On a busy machine, the home region needs a longer timeout too, and the bucket must not refill meanwhile.
 const recipe = stripTypeScriptTypes(
@@ -61,7 +61,7 @@ test("regions with a Redis each share a limit, also while one is down", {
   const servers = await Promise.all([1, 2, 3].map(() => startRedis()));
   const urls = servers.map(({ url }) => url);
   const [eu, us, asia] = urls.map((url) => startRegion(url, urls)) as [Region, Region, Region];
-  t.after(async () => {
+  t.onTestFinished(async () => {
     await Promise.all([eu, us, asia].map(({ close }) => close()));
     await Promise.all(servers.map(({ stop }) => stop()));
   });
@@ -84,7 +84,7 @@ test("regions with a Redis each share a limit, also while one is down", {
     timeout: "1s",
     shadow: true,
   });
-  t.after(trial.close);
+  t.onTestFinished(trial.close);
   assert.equal(await send(trial, "dee", 120), 120);
   await counts(us, "dee", 100);
 

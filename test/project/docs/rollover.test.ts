@@ -1,8 +1,8 @@
 // The code of docs/recipes/rollover.md, under several calendars.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { calendarWindow, type Limiter, manualClock } from "tidegate";
+import { describe, type TestContext, test } from "vitest";
 import { loadRecipe } from "./load-recipe.ts";
 
 interface Recipe {
@@ -36,7 +36,7 @@ for (const [calendar, starts] of CALENDARS)
         calendarWindow: (options: Parameters<typeof calendarWindow>[0]) =>
           calendarWindow({ ...options, ...calendar }),
       });
-      t.after(() => limiter.close());
+      t.onTestFinished(() => limiter.close());
       const account = await signUp(ada.key);
       /** Runs the job some minutes after the start of a period, and returns the limit. */
       async function runJob(period: number, minutes: number) {

@@ -6,17 +6,16 @@ import { existsSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { POLICIES } from "../../../packages/server/test/config/support.ts";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const LOGIN = `curl -s localhost:8080/v1/check -H content-type:application/json -d '{"policy":"login","key":"ada"}'`;
 
-test("an admin token protects admin calls, and a command calls over TLS", { skip: onlyLong }, () =>
+test("an admin token protects admin calls, and a command calls over TLS", { tags: "long" }, () =>
   followPage("docs/access.md", async (terminal, block) => {
     await terminal.start(block("token new"), "8082");
     await eventually(async () => assert.match(await terminal.run(LOGIN), /"allowed":true/));
@@ -47,10 +46,10 @@ test("the id of a denial leads to its key", () =>
     assert.match(await terminal.run(block("tgd_…").replace("…", id)), /\bada\b/);
   }));
 
-test("the service sends spans to the collector", { skip: onlyLong }, (t) =>
+test("the service sends spans to the collector", { tags: "long" }, (t) =>
   followPage("docs/monitoring.md", async (terminal, block) => {
     const collector = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
-    t.after(() => collector.close());
+    t.onTestFinished(() => collector.close());
     await once(collector, "listening");
     const address = `127.0.0.1:${(collector.address() as AddressInfo).port}`;
     await terminal.start(block("TIDEGATE_TRACING_URL").replace("collector:4318", address));
@@ -63,11 +62,11 @@ test("the service sends spans to the collector", { skip: onlyLong }, (t) =>
 
 test(
   "files of envoyproxy/ratelimit are checked, served and imported",
-  { skip: onlyLong || withoutRedis },
+  { tags: "long", skip: withoutRedis },
   (t) =>
     followPage("docs/coming-from/envoy-ratelimit.md", async (terminal, block) => {
       const redis = await startRedis();
-      t.after(redis.stop);
+      t.onTestFinished(redis.stop);
       terminal.ports[6379] = redis.port;
       await terminal.write(
         "ratelimit/config/edge.yaml",

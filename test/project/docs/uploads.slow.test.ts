@@ -5,13 +5,13 @@ import { once } from "node:events";
 import { stripTypeScriptTypes } from "node:module";
 import { type AddressInfo, connect } from "node:net";
 import { text } from "node:stream/consumers";
-import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import express from "express";
 import { createLimiter, type LimiterOptions, manualClock, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 
 test("a body is never larger than its Content-Length", async (t) => {
   const app = express().set("env", "test");
@@ -20,7 +20,7 @@ test("a body is never larger than its Content-Length", async (t) => {
   });
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.onTestFinished(() => server.close().closeAllConnections());
   const { port } = server.address() as AddressInfo;
   const head = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n";
   const socket = connect(port, "127.0.0.1");
@@ -42,7 +42,7 @@ test("an upload that breaks off is charged only the bytes that have arrived", as
   );
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
+  t.onTestFinished(() => server.close().closeAllConnections());
   const hasUsed = (bytes: number) =>
     eventually(async () =>
       assert.equal(

@@ -6,11 +6,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type IncomingHttpHeaders, request } from "node:http";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
 import { type Clock, createLimiter, type Limiter, manualClock } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test, vi } from "vitest";
 import { createGateway } from "../../../examples/ai-gateway/gateway.ts";
 import { hideUsage } from "../../../examples/ai-gateway/hide-usage.ts";
 import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
@@ -30,12 +30,12 @@ const post = (url: string, path: string, fields: object) =>
 
 async function start(context: TestContext, upstream: object = {}, clock?: Clock) {
   const limiter: Limiter = createLimiter<string>({ policies, clock });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const received: { headers: IncomingHttpHeaders; body: object }[] = [];
   const model = createModelServer();
   const settings = standInSettings(await listen(context, model));
   const send = fetch;
-  context.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
+  vi.spyOn(globalThis, "fetch").mockImplementation((url: string, init: RequestInit) => {
     if (url.startsWith(settings.upstreams[0]!.url))
       received.push({
         headers: Object.fromEntries(init.headers as Headers),
@@ -94,7 +94,7 @@ test("each call gets a maximum that the budget can hold, under the names of its 
     const { url, received } = await start(context, { maximumFields });
     await (await post(url, path, fields)).text();
     assert.deepEqual(received[0]!.body, { model: "small", ...sent });
-    context.mock.restoreAll();
+    vi.restoreAllMocks();
   }
 });
 
@@ -109,7 +109,7 @@ test("a stream is charged by its usage, which only a caller who asked for it see
     await eventually(async () =>
       assert.equal((await limiter.peek({ ...ORG, cost: 0 })).remaining, 50_000_000 - 81),
     );
-    context.mock.restoreAll();
+    vi.restoreAllMocks();
   }
 });
 
@@ -138,11 +138,11 @@ test("the upstream gets its own key, and the caller never sees a rejection of it
   model
     .removeAllListeners("request")
     .on("request", (_, response) => response.writeHead(401).end("secret"));
-  const log = context.mock.method(console, "error", () => {});
+  const log = vi.spyOn(console, "error").mockImplementation(() => {});
   const rejected = await post(url, CHAT, {});
   assert.equal(rejected.status, 502);
   assert.doesNotMatch(await rejected.text(), /secret/);
-  assert.match(log.mock.calls[0]!.arguments[0], /main rejects the key/);
+  assert.match(log.mock.calls[0]![0], /main rejects the key/);
 });
 
 test("a user cannot hold any number of uploads open", async (context) => {
@@ -193,8 +193,8 @@ async function startProcess(context: TestContext) {
   const redis = await startRedis();
   const args = ["--conditions=@tidegate/source", "examples/ai-gateway/server.ts", "0"];
   const child = spawn(process.execPath, args, { env: { REDIS_URL: redis.url } });
-  context.after(() => child.kill("SIGKILL"));
-  context.after(() => redis.stop());
+  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => redis.stop());
   const url = /http:\S+\d/.exec(String(await once(child.stdout, "data")))![0];
   return { redis, child, url };
 }

@@ -1,11 +1,10 @@
 // The demo with --redis, on a real Redis.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { closeNodes, openNodes } from "../../../examples/demo/nodes.ts";
 import { startDemo } from "./start-demo.ts";
 
@@ -21,7 +20,7 @@ test("nodes with separate connections share one limit in Redis", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   for (let run = 0; run < 2; run += 1) {
     const { code, stdout, stderr } = await firstPart("--redis", redis.url, "--nodes", "5");
     assert.deepEqual([code, stderr], [0, ""]);
@@ -35,23 +34,24 @@ test("nodes with separate connections share one limit in Redis", {
 
 test("each node has its own share in an outage", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const limits = [tokenBucket({ capacity: 30, refill: "1/1d" })];
   const api = { limits, onStoreFailure: "share", timeout: "1s" } as const;
   const nodes = await openNodes({ redis: redis.url, nodes: 3 }, { api }, () => ({
     onWarning() {},
   }));
-  t.after(() => closeNodes(nodes));
+  t.onTestFinished(() => closeNodes(nodes));
   await redis.stop();
   for (const node of nodes)
     assert.equal((await node.check({ policy: "api", key: "ada" })).remaining, 9);
 });
 
 test("a Redis that rejects writes is reported", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   // Like a full Redis: it responds to pings, and rejects writes.
   await redis.client.config("SET", "maxmemory", "1");
   const full = await startDemo(["--redis", redis.url]).ended;
@@ -59,9 +59,12 @@ test("a Redis that rejects writes is reported", {
   assert.match(full.stderr, /cannot be used: .*OOM/);
 });
 
-test("the error names a missing Redis password", { skip: onlyLong || withoutRedis }, async (t) => {
+test("the error names a missing Redis password", {
+  tags: "long",
+  skip: withoutRedis,
+}, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   await redis.client.config("SET", "requirepass", "hunter2");
   const rejected = await startDemo(["--redis", redis.url]).ended;
   const remedy =

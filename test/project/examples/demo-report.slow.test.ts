@@ -1,7 +1,6 @@
 // The statements of the demo are true: about the limit, the answers, and the blame for late ones.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type CheckRequest,
   type CircuitState,
@@ -10,6 +9,7 @@ import {
   type Source,
   slidingLog,
 } from "tidegate";
+import { test } from "vitest";
 import { describeCircuits, describeVerdict, formatPeriod } from "../../../examples/demo/report.ts";
 import { SHARED, shareLimit } from "../../../examples/demo/shared-limit.ts";
 import { watchStalls } from "../../../examples/demo/stalls.ts";

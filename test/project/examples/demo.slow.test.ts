@@ -1,10 +1,9 @@
 // The demo with a real Redis: the limit, the faults, the answers, and no process or connection left behind.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { startDemo } from "./start-demo.ts";
 
 const REDIS_SERVER = process.env.TIDEGATE_REDIS_SERVER;
@@ -41,9 +40,9 @@ const PHASES = [
   /All [\d,]+ checks got an answer\. The slowest took /,
 ];
 
-describe("demo", { skip: withoutRedis, concurrency: true }, () => {
+describe("demo", { skip: withoutRedis, concurrent: true }, () => {
   test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const { code, stdout, stderr } = await startDemo(["--seconds", "8"], environment).ended;
     assert.deepEqual([code, stderr], [0, ""]);
@@ -85,10 +84,10 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
   });
 
   test("with --redis, cuts the connections and keeps the Redis running", {
-    skip: onlyLong,
+    tags: "long",
   }, async (context) => {
     const redis = await startRedis();
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
     await redis.client.config("SET", "requirepass", "p@ss");
     await redis.client.auth("p@ss");
     const url = redis.url.replace("//", "//:p%40ss@");

@@ -3,10 +3,9 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 
 interface Started {
   readonly child: ChildProcess;
@@ -17,7 +16,7 @@ interface Started {
 function start(context: TestContext, name: string, ...args: readonly string[]): Started {
   const file = fileURLToPath(new URL(`../../../examples/${name}.ts`, import.meta.url));
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", file, ...args]);
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   const said = { stdout: "", stderr: "" };
   for (const stream of ["stdout", "stderr"] as const) {
     child[stream].setEncoding("utf8").on("data", (text: string) => {
@@ -37,7 +36,7 @@ async function run(context: TestContext, name: string): Promise<readonly string[
 }
 
 test("cluster: four processes share one exact limit through a Unix socket", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   assert.deepEqual(await run(context, "cluster-workers"), [
     "4 workers made 400 requests; 150 were allowed",
@@ -53,7 +52,7 @@ test("gossip: three limiters in one process share their counts", async (context)
 });
 
 test("simulation: prints a line for each configuration, and no broken promise", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const lines = await run(context, "simulation");
   const figures = lines.slice(lines.indexOf("") + 1).map((line) => {

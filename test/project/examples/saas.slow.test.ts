@@ -4,12 +4,11 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
-import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { manualClock } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { type Customer, createSaas } from "../../../examples/saas/app.ts";
 
 const SERVER = fileURLToPath(new URL("../../../examples/saas/server.ts", import.meta.url));
@@ -37,7 +36,7 @@ async function open(context: TestContext) {
     clock,
   });
   const server = saas.app.listen(0, "127.0.0.1");
-  context.after(() => server.close());
+  context.onTestFinished(() => server.close());
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return { ...saas, ...visit(url, "a"), url, clock, ada, mails };
@@ -98,9 +97,9 @@ test("the customer comes from the login, and from no other header", async (conte
   assert.match(await (await fetch(url, { headers: { cookie } })).text(), /Usage of grace/);
 });
 
-test("the server starts without a Redis", { skip: onlyLong }, async (context) => {
+test("the server starts without a Redis", { tags: "long" }, async (context) => {
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0"]);
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
   const [, url, token] = await eventually(
@@ -115,9 +114,9 @@ test("on Redis, the page shows the true count, or none during an outage", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0", redis.url]);
-  context.after(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => child.kill("SIGKILL"));
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (said += text));
   const [, url, token] = await eventually(

@@ -2,15 +2,14 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
-  test(`the start page for ${name} denies the fourth request`, { skip: onlyLong }, async (t) => {
+  test(`the start page for ${name} denies the fourth request`, { tags: "long" }, async (t) => {
     const port = String(await freePort());
     const code = codeBlocks(`docs/start/http.md#${name}`).find(
       ({ language }) => language === "js",
@@ -25,7 +24,7 @@ for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
       cwd: ROOT,
       stdio: ["ignore", "ignore", "inherit"],
     });
-    t.after(() => server.kill("SIGKILL"));
+    t.onTestFinished(() => server.kill("SIGKILL"));
     for (const expected of [200, 200, 200, 429]) {
       const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));
       assert.deepEqual(

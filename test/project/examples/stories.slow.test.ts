@@ -5,10 +5,9 @@ import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { test } from "node:test";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 async function run(...args: string[]) {
@@ -39,7 +38,7 @@ test("without a name, the examples are listed", async () => {
 
 test("an example starts its own Redis, which ends when the terminal closes", async (t) => {
   const script = spawn(process.execPath, [`${ROOT}scripts/example.mjs`, "noisy-neighbour"]);
-  t.after(() => script.kill());
+  t.onTestFinished(() => script.kill());
   let output = "";
   for (const stream of [script.stdout, script.stderr])
     stream.on("data", (text) => (output += text));
@@ -53,7 +52,7 @@ test("an example starts its own Redis, which ends when the terminal closes", asy
 });
 
 test("notifications: a tenth of the calls or fewer, and only the runaway job is denied", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const text = await run("notifications");
   assert.match(text, /users: +50000 of 50000/);
@@ -62,7 +61,7 @@ test("notifications: a tenth of the calls or fewer, and only the runaway job is 
 });
 
 test("flash-sale: shoppers are served, bots are curbed, and the counts converge", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const text = await run("flash-sale");
   assert.deepEqual(numbersAfter("Shoppers:", text), [225, 225, 225]);
@@ -72,14 +71,14 @@ test("flash-sale: shoppers are served, bots are curbed, and the counts converge"
   assert.match(text, /35, 35, 40, 40, 40.*75, 75, 75, 75, 75/s);
 });
 
-test("grpc-load: no error, and no more than the limit", { skip: onlyRelease }, async () => {
+test("grpc-load: no error, and no more than the limit", { tags: "release" }, async () => {
   const text = await run("grpc-load");
   assert.match(text, /Errors: +0\n/);
   assert.match(text, /Result: +3200 of 30000 /);
 });
 
 test("distant-regions: memory serves the users and curbs a flood, with and without Redis", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const text = await run("distant-regions");
   const sources = Array.from(
@@ -94,7 +93,7 @@ test("distant-regions: memory serves the users and curbs a flood, with and witho
   assertBetween(Math.max(...numbersAfter("a flood", text)), [100, 1.25 * 120], text);
 });
 
-test("noisy-neighbour: exactly the limit", { skip: onlyRelease }, async () => {
+test("noisy-neighbour: exactly the limit", { tags: "release" }, async () => {
   assert.match(
     await run("noisy-neighbour"),
     /tenant: 1000 of 10000 allowed\n.* 2500 of 2500 allowed/,

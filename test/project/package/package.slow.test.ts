@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
@@ -17,6 +16,7 @@ import {
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { beforeAll, test } from "vitest";
 import { linkProblems } from "../../tidy/document-rules.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
 
@@ -33,7 +33,7 @@ function installedRun(file: string, args: readonly string[], extra: Record<strin
   return run(file, args, { cwd: elsewhere, env: { ...env, ...extra } });
 }
 
-before(async () => {
+beforeAll(async () => {
   tarballs = await packPackages(elsewhere);
   const manifest = { name: "consumer", version: "1.0.0", private: true, type: "module" };
   writeFileSync(join(elsewhere, "package.json"), JSON.stringify(manifest));
@@ -127,7 +127,7 @@ test("an error names the function and the line that threw it, and editors get th
 
 test("every entry point can be imported in plain Node and works", async (t) => {
   const redis = withoutRedis === false ? await startRedis() : undefined;
-  t.after(() => redis?.stop());
+  t.onTestFinished(() => redis?.stop());
   const extra = redis === undefined ? {} : { REDIS_URL: redis.url };
   const { stdout } = await installedRun(process.execPath, ["use-entry-points.mjs"], extra);
   const used = [
@@ -198,7 +198,7 @@ test("trap 30: an application bundled into one file starts with Redis", {
 }, async (t) => {
   const redis = await startRedis();
   const alone = temporaryFolder("bundle");
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   await installedRun(process.execPath, ["bundle.mjs", alone]);
   const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
   for (const file of files) {
@@ -227,7 +227,7 @@ test("an installed package serves the dashboard", async (t) => {
   const yaml = "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }";
   const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
   const service = await startTidegate(yaml, undefined, command);
-  t.after(() => service.stop());
+  t.onTestFinished(() => service.stop());
   await assertServesDashboard(service.adminPort);
 });
 
@@ -238,7 +238,7 @@ test("an installed package loads an overridesFile in its worker thread", async (
   const yaml = `policies: { api: { limits: ${limits(1)}, plans: { pro: ${limits(9)} }, overridesFile: ${csv} } }`;
   const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
   const service = await startTidegate(yaml, undefined, command);
-  t.after(() => service.stop());
+  t.onTestFinished(() => service.stop());
   const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
     method: "POST",
     headers: { "content-type": "application/json" },

@@ -4,10 +4,9 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readlinkSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { before, describe, test } from "node:test";
 import { PACKAGE_NAMES, userEnvironment } from "tidegate-test-support/packed";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { beforeAll, describe, test } from "vitest";
 import { allFiles, exists, ROOT } from "../../tidy/repository-files.ts";
 
 const WORKFLOW = {
@@ -24,8 +23,8 @@ function run(file: string, args: readonly string[], extra = {}): string {
   return execFileSync(file, args, { cwd: clone, env, encoding: "utf8", stdio: "pipe" });
 }
 
-describe("a packed README", { skip: onlyRelease }, () => {
-  before(() => {
+describe("a packed README", { tags: "release" }, () => {
+  beforeAll(() => {
     for (const file of allFiles()) cpSync(join(ROOT, file), join(clone, file));
     for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
       mkdirSync(join(clone, folder));

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { request } from "node:http";
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
+import type { TestContext } from "vitest";
 
 /** More than the test can use up. No unit returns while it runs. */
 const LIMIT = 1_000_000;
@@ -34,12 +34,12 @@ export async function upgradeAndRollBack(
   { former, next }: { former: string; next: string },
 ): Promise<void> {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const yaml = configure(redis.url);
   const start = async (release: string) => {
     const command = join(release, "node_modules", "tidegate-server", "bin", "tidegate.js");
     const service = await startTidegate(yaml, 20, command);
-    context.after(() => service.stop());
+    context.onTestFinished(() => service.stop());
     return service;
   };
   const services = [await start(former), await start(former)];

@@ -2,8 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 
 const luaparse = createRequire(import.meta.url)("luaparse");
@@ -26,7 +25,7 @@ function reformat(code: string): string {
 }
 
 test("the layout and the comments of the files do not change the script", {
-  skip: onlyLong,
+  tags: "long",
 }, () => {
   const files = Object.entries<string>(readSources()).map(([path, code]) => [path, reformat(code)]);
   assert.equal(link(Object.fromEntries(files), MAIN, USAGE).text, SCRIPT.text);

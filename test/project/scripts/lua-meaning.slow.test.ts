@@ -1,10 +1,10 @@
 // Redis returns the same for a Lua program as written, and as the linker rewrites it for either stage.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const { link } = await import(new URL("../../../scripts/lua/link.mjs", import.meta.url).href);
 
@@ -138,7 +138,7 @@ function secondStage([declarations, statements]: Program): string {
 
 test("linking keeps the meaning", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const show =
     "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
   const run = (code: string) =>

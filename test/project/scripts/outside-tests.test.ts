@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { allFiles, ROOT } from "../../tidy/repository-files.ts";
 
 const { findChangedFiles } = await import(`${ROOT}scripts/testing/changed-files.mjs`);

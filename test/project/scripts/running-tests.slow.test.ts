@@ -5,10 +5,10 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { WORKSPACES } from "tidegate-test-support/packed";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
 const temporary = temporaryFolder("running-tests");
@@ -17,7 +17,7 @@ function start(context: TestContext, folder: string, args: readonly string[]) {
   const child = spawn(process.execPath, [join(ROOT, "scripts/test.mjs"), ...args], {
     cwd: join(ROOT, folder),
   });
-  context.after(() => child.kill());
+  context.onTestFinished(() => child.kill());
   // The streams close only once all processes below the script have ended too.
   const run = { child, output: "", closed: once(child, "close") };
   for (const stream of [child.stdout, child.stderr])

@@ -5,11 +5,10 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_pr
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe, test } from "vitest";
 
 const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
@@ -166,7 +165,7 @@ test("a downloaded program runs from its own checkout, also if that was copied o
   }
 });
 
-test("the benchmarks use the redis-server on the PATH", { skip: onlyLong }, async () => {
+test("the benchmarks use the redis-server on the PATH", { tags: "long" }, async () => {
   const directory = join(temporary, "redis");
   mkdirSync(directory);
   const version = '#!/bin/sh\necho "Redis server v=98.7.6 sha=00000000:0 bits=64"\n';
@@ -218,7 +217,7 @@ describe("npm start", () => {
 
   test("it prints how to call the service, also without a terminal", async (t) => {
     const { child, output } = await start();
-    t.after(() => child.kill());
+    t.onTestFinished(() => child.kill());
     await eventually(() => assert.match(output(), /is listening.*curl /s));
   });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Histogram, Registry } from "@prometheus-io/client";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { PlainHistogram } from "../../src/base/plain-histogram.ts";
 
 test("buckets, sum and count equal those of @prometheus-io/client", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test, vi } from "vitest";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
 import { inSlices, type Steps, systemTimers } from "../../src/base/timers.ts";
@@ -48,14 +48,14 @@ test("a scrape under overload does not take a tick for each metric", async () =>
 });
 
 test("an aligned timer runs once at each multiple of the wall clock, also if it fires early", (t) => {
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let wallMs = 47_000;
-  t.mock.method(Date, "now", () => wallMs);
+  vi.spyOn(Date, "now").mockImplementation(() => wallMs);
   const runs: number[] = [];
   const stop = systemTimers.every(10_000, () => runs.push(wallMs), { isAligned: true });
   const pass = (timerMs: number, newWallMs: number) => {
     wallMs = newWallMs;
-    t.mock.timers.tick(timerMs);
+    vi.advanceTimersByTime(timerMs);
   };
 
   pass(3_000, 50_200);

@@ -1,10 +1,10 @@
 // A node whose connection leads to one Redis first, and to another one later.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { describe, type TestContext, test } from "vitest";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
 import { Database } from "../../../server/src/node/database/database.ts";
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
@@ -22,7 +22,7 @@ const age = (script: string) => script.replace("uptime or ''", "uptime .. '999'"
 
 async function startBoth(t: TestContext) {
   const both = await Promise.all([startRedis(), startRedis()]);
-  t.after(() => Promise.all(both.map((server) => server.stop())));
+  t.onTestFinished(() => Promise.all(both.map((server) => server.stop())));
   return both;
 }
 

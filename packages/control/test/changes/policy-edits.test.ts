@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { test } from "vitest";
 import { applyEdits, editsBetween } from "../../src/changes/policy-edits.ts";
 
 const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });

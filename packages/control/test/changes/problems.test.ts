@@ -1,7 +1,7 @@
 // The problems of a node.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createLogLines } from "../../../server/test/service-support.ts";
 import { Problems } from "../../src/changes/problems.ts";
 

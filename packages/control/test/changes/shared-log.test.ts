@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
-import { type TestContext, test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { fc } from "tidegate-test-support/fast-check";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { showChange } from "../../../server/src/node/changes/edits.ts";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
 import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";
@@ -202,7 +202,7 @@ test("after any partitions, peers have the same changes in force", async () => {
 async function createNodes(context: TestContext) {
   const redis = await startRedis();
   const connection = connectRedis(`redis://127.0.0.1:${redis.port}`);
-  context.after(() => {
+  context.onTestFinished(() => {
     connection.close?.();
     return redis.stop();
   });

@@ -1,7 +1,7 @@
 // Which clock a node follows if those of Redis and its peers differ.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { toIso } from "../../src/base/dates.ts";
 import { SharedClock } from "../../src/cluster/shared-clock.ts";
 

@@ -1,11 +1,11 @@
 // Trap 15: a node whose clock is wrong reports that, and still holds each block for its duration.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES as policies } from "../../../server/test/service-support.ts";
@@ -42,7 +42,7 @@ test("a node reports a clock that differs from that of Redis once, and blocks la
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const start = (aheadMs: number) =>
     startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
   const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));

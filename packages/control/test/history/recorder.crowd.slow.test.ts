@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { test } from "node:test";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test, vi } from "vitest";
 import { stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
 import { createManualTimers, decisionWith } from "../../../server/test/service-support.ts";
 import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
@@ -56,7 +56,7 @@ for (const [name, keyOf] of Object.entries(KEYS))
       await record(keys);
     }
     const [text] = await store.get([nameOf(60_000, Date.parse(at("03:00")))]);
-    t.diagnostic(`${text!.length} bytes`);
+    t.annotate(`${text!.length} bytes`);
     const { keys } = (await unpack(text!)).tallies[0]!;
     assert.equal(keys.length, 500);
     assert.deepEqual(new Map(keys.map(({ key, denied }) => [key, denied])), counts);
@@ -66,7 +66,7 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
   const { timers } = createClock(at("03:00"));
   const { steps } = new ThroughRedis(
@@ -75,13 +75,13 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
     {} as never,
     timers,
   );
-  const swap = t.mock.method(steps, "swap");
+  const swap = vi.spyOn(steps, "swap");
   await Promise.all(Array.from({ length: 80 }, (_, node) => recordIn(steps, `${node}`)(["eve"])));
-  t.diagnostic(`${swap.mock.callCount()} swaps`);
-  assert.ok(swap.mock.callCount() <= 2 * 80 * TIERS.length);
+  t.annotate(`${swap.mock.calls.length} swaps`);
+  assert.ok(swap.mock.calls.length <= 2 * 80 * TIERS.length);
   assert.doesNotMatch((await steps.get(NAMES)).join(), /\n/, "all lines are merged");
   // A write that had timed out arrives after all.
-  await steps.swap(...swap.mock.calls[0]!.arguments);
+  await steps.swap(...swap.mock.calls[0]!);
   for (const text of await steps.get(NAMES))
     assert.equal((await unpack(text)).tallies[0]!.denied, 80);
 });
@@ -90,7 +90,7 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
   const redis = await startRedis();
   const { timers, jump } = createClock(at("03:00"));
   const node = await startRecording(t, { store: redis.url }, timers);
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
   const { steps } = new ThroughRedis(
     { send, cluster: false, ordered: false },

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { gossipOf } from "../../../server/test/node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../../server/test/service-support.ts";
@@ -21,7 +21,7 @@ test("a night in Redis outlasts an outage and all nodes", {
 }, async (context) => {
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
-  context.after(() => proxy.stop().then(redis.stop));
+  context.onTestFinished(() => proxy.stop().then(redis.stop));
   const { timers, jump } = createClock(at("22:00", 1));
   const login = { ...PATIENT_POLICIES.login!, onStoreFailure: "deny" as const };
   const settings = {
@@ -126,7 +126,7 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
   }, async (context) => {
     const directory = temporaryFolder("admin");
     const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
-    context.after(() => redis?.stop());
+    context.onTestFinished(() => redis?.stop());
     const { timers, jump } = createClock(at("03:00"));
     const policies = {
       login: { ...POLICIES.login!, coordination: "local" as const },

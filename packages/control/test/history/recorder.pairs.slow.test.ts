@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { brotliCompressSync } from "node:zlib";
 import { countedKey } from "tidegate/internal/options";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { openFrontends } from "../../../../test/behaviour/combinations/service-frontends.ts";
 import { ACCESS, TOKEN } from "../../../../test/behaviour/combinations/service-world.ts";
 import { hashToken } from "../../../server/src/access/token.ts";
@@ -42,7 +42,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
   });
   const { service, http } = await startNode(context, configuration);
   const { frontends, close } = openFrontends(service, TOKEN);
-  context.after(close);
+  context.onTestFinished(close);
   const keys: string[] = [];
   const next = (start: string) => {
     keys.push(`${start}${keys.length}`);
@@ -148,7 +148,7 @@ test("a damaged step in Redis is reported and replaced", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const { timers, jump } = createClock(at("03:00"));
   const policies = { ...POLICIES, api: { ...POLICIES.api!, coordination: "local" as const } };
   const node = await startRecording(context, { store: redis.url, policies }, timers);

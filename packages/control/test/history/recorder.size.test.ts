@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { test } from "node:test";
 import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { decisionWith } from "../../../server/test/service-support.ts";
 import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
@@ -25,7 +24,7 @@ test("a Redis that is nearly full gets no new step, and keeps room for the count
   const redis = await startRedis({ args: ["--maxmemory", "8mb"] });
   const { timers } = createClock(at("03:00"));
   const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
-  context.after(() => cluster.close().then(redis.stop));
+  context.onTestFinished(() => cluster.close().then(redis.stop));
   await eventually(() => cluster.steps.get(["1-0"]));
   const step = { before: null, after: "x".repeat(100_000), ttlMs: 60_000 };
   await assert.rejects(async () => {
@@ -37,12 +36,13 @@ test("a Redis that is nearly full gets no new step, and keeps room for the count
 });
 
 test("a week of 100 busy policies is within the bound", {
-  skip: onlyLong || withoutRedis,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
   const { timers, jump } = createClock(at("03:00"));
   const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
-  context.after(() => cluster.close().then(redis.stop));
+  context.onTestFinished(() => cluster.close().then(redis.stop));
   const facts = collectPolicyFacts({ limits: [] }, "local");
   const telemetry = new ServiceTelemetry(Object.fromEntries(POLICIES.map((name) => [name, facts])));
   const settings = HISTORY_DEFAULTS;
@@ -79,7 +79,7 @@ test("a week of 100 busy policies is within the bound", {
     const { tallies, isCut } = await unpack(texts[index]!);
     assert.deepEqual([tallies.length, isCut], [100, false]);
     for (const { keys } of tallies) assert.equal(keys.filter((one) => one.denied > 0).length, 3);
-    context.diagnostic(
+    context.annotate(
       `${stepMs} ms: ${texts[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
     );
     for (let atMs = 0; atMs <= keepMs; atMs += stepMs)
@@ -90,6 +90,6 @@ test("a week of 100 busy policies is within the bound", {
       });
   }
   const bytes = (await used()) - before;
-  context.diagnostic(`${(bytes / 1e6).toFixed(1)} MB`);
+  context.annotate(`${(bytes / 1e6).toFixed(1)} MB`);
   assert.ok(bytes < 87e6);
 });

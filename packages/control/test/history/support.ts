@@ -1,8 +1,8 @@
 // Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and timeouts stay in real time.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { type TestContext, vi } from "vitest";
 import type { Configuration } from "../../../server/src/configuration.ts";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
@@ -44,7 +44,7 @@ export async function startRecording(
   }
 > {
   // The clock of Redis does not jump with this clock.
-  context.mock.method(SharedClock.prototype, "record", () => 0);
+  vi.spyOn(SharedClock.prototype, "record").mockImplementation(() => 0);
   const node = await startNode(context, settings, { timers });
   const history = (query: Record<string, string> = {}) =>
     node.call<History>("GET", `/history?${new URLSearchParams(query)}`);

@@ -1,7 +1,7 @@
 // Metrics and reports with more policies than have series of their own.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { showTraffic } from "../../../server/src/node/insight/show-traffic.ts";
 import { trafficMetrics } from "../../../server/src/node/traffic/metrics.ts";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";

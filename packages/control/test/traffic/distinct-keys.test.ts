@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { DistinctKeys, hashOf } from "../../src/traffic/distinct-keys.ts";
 
 /** Names as applications give them: alike but for a few characters. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { CircuitChange } from "tidegate";
+import { test } from "vitest";
 import { MAX_NODES, type NodeChange, StoreCircuits } from "../../src/traffic/store-circuits.ts";
 
 type State = CircuitChange["state"];

@@ -1,7 +1,7 @@
 // Every call with every permission, over HTTP and gRPC.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { type Grant, PERMISSIONS } from "../../src/access/caller.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { Configuration } from "../../src/configuration.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
-import { test } from "node:test";
+import { test } from "vitest";
 import type { Logger } from "../../../control/src/base/logger.ts";
 import { Access } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";

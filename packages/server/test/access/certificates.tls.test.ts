@@ -7,15 +7,14 @@ import { Agent, type RequestOptions, request } from "node:https";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../src/access/token.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { runHere } from "../cli/support.ts";
@@ -83,7 +82,7 @@ function connectGrpc(
     checkServerIdentity: () => undefined,
   });
   const client = createGrpcClient(port, security);
-  context.after(client.close);
+  context.onTestFinished(client.close);
   return client;
 }
 
@@ -164,7 +163,7 @@ test("an intermediate authority is trusted without its root, and its sibling is 
 
 test("peers may have an intermediate authority", async (context) => {
   const node = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: CHAIN });
-  context.after(() => node.close());
+  context.onTestFinished(() => node.close());
   node.serve(async (bytes) => bytes);
   assert.equal(String(await node.request(node.address, Buffer.from("hi"))), "hi");
 });
@@ -216,12 +215,12 @@ for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
 }
 
 test("a node sends and receives gossip with its renewed certificate", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const port = await freePort();
   const members = [`127.0.0.1:${port}`];
   const other = await httpTransport({ listen: "127.0.0.1:0", members, tls: NEW });
-  context.after(() => other.close());
+  context.onTestFinished(() => other.close());
   let received = 0;
   other.open(() => {
     received += 1;

@@ -1,8 +1,8 @@
 // Promise 7: calls of `usage` that nobody waits for cannot fill the memory.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { MAX_OPEN_READS } from "../../src/calls/open-reads.ts";
 import { startFrontends } from "../frontend-support.ts";
 import { createHttpClient } from "../service-support.ts";

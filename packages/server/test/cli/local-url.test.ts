@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { startNode } from "../frontends/admin/support.ts";
 import { runHere, start } from "./support.ts";
 
@@ -45,10 +44,10 @@ test("a command warns if a wrong setting may lead it to another service", async 
 });
 
 test("serve --port prints the variables for other commands, and names the option if the port is busy", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const { child, stdout } = start(["serve", "--port", "0", "--banner"]);
-  t.after(() => child.kill());
+  t.onTestFinished(() => child.kill());
   const line = await eventually(() => /export (.+)\n/.exec(stdout())![1]!);
   const variables = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
   for (const command of ["check api eve", "explain api eve", "ready"])

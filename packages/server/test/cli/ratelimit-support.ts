@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import type { TestContext } from "vitest";
 import { writeFiles } from "../frontends/envoy/support.ts";
 import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";
@@ -37,7 +37,7 @@ export async function startRatelimit(
     ...variables,
   };
   const running = start(args, { directory, environment });
-  context.after(() => running.child.kill("SIGKILL"));
+  context.onTestFinished(() => running.child.kill("SIGKILL"));
   const addresses: Record<
     "http" | "grpc" | "admin" | "prometheus",
     { host: string; port: number }

@@ -1,7 +1,7 @@
 // Signals that stop the service gracefully, and signals that end it at once.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { stopSignal } from "../../src/cli/stop-signal.ts";
 
 function listen(hasTerminal = true) {

@@ -1,7 +1,6 @@
 // The text of durations, limits and banners.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -13,6 +12,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { describeLimit } from "tidegate/internal/options";
+import { test } from "vitest";
 import { formatDuration } from "../../src/base/words.ts";
 import { writeBanner } from "../../src/cli/serve/banner.ts";
 import { describePolicies } from "../../src/cli/summary.ts";

@@ -1,9 +1,9 @@
 // `overridesFile`: its rows, its problems, and the files that the export writes.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, rejected } from "./support.ts";

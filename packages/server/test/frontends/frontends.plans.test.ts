@@ -1,7 +1,7 @@
 // Plans and units at the frontends that a configuration or a command line controls.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { runHere } from "../cli/support.ts";
 import { problemsOf } from "../config/support.ts";
 import { adminOf } from "./admin/support.ts";

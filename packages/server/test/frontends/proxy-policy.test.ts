@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { createHttpClient } from "../service-support.ts";
 import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";

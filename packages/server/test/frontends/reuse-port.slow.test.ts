@@ -5,12 +5,12 @@ import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { createConfiguration } from "../../src/configuration.ts";
 import { runHere, start } from "../cli/support.ts";
 import { createHttpClient } from "../service-support.ts";
@@ -75,7 +75,7 @@ const CHECKS = {
 
 async function startTwo(context: TestContext) {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const directory = temporaryFolder("admin");
   const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
   const write = (more: object) => {
@@ -90,7 +90,7 @@ async function startTwo(context: TestContext) {
   const serve = (port: number) => {
     const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
     const running = start(["serve"], { directory, environment });
-    context.after(() => running.child.kill("SIGKILL"));
+    context.onTestFinished(() => running.child.kill("SIGKILL"));
     const ready = async () => (await runHere(["ready"], environment, directory)).code === 0;
     const decided = async () => {
       const { text } = await createHttpClient(port)("GET", "/metrics");

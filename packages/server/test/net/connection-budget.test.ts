@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { Server, type Socket } from "node:net";
-import { test } from "node:test";
+import { test } from "vitest";
 import { type Connection, RANK } from "../../src/net/connection.ts";
 import { ConnectionBudget } from "../../src/net/connection-budget.ts";
 import { createManualTimers } from "../service-support.ts";

@@ -1,12 +1,12 @@
 // The dashboard's side of applications, on a real Redis. Tests that need old heartbeats write the publications by hand.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, type TestContext, test } from "vitest";
 import { type Configuration, createConfiguration } from "../../src/configuration.ts";
 import { startNode } from "../frontends/admin/support.ts";
 
@@ -19,9 +19,9 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   const redis = await startRedis();
   const { url, client } = redis;
   const closers: (() => unknown)[] = [];
-  t.after(() => Promise.all(closers.map((close) => close())));
+  t.onTestFinished(() => Promise.all(closers.map((close) => close())));
   const node = await startNode(t, { store: url, applications: true, policies: {}, ...settings });
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await node.service.storeAnswers()));
   const warnings = async () => {
     const { nodes, degraded } = await node.status();
@@ -310,7 +310,7 @@ test("a process with another secret for the history reports that", {
   await eventually(async () =>
     assert.doesNotMatch((await redis.client.get(`${ADMIN}:history-settings`))!, /secret/),
   );
-  t.after(() => delete process.env.TIDEGATE_HISTORY_SECRET);
+  t.onTestFinished(() => delete process.env.TIDEGATE_HISTORY_SECRET);
   for (const given of [secret, "the secret of somebody else"]) {
     process.env.TIDEGATE_HISTORY_SECRET = given;
     await join({ telemetry: { onWarning() {} } });

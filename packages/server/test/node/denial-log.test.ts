@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { nextTick } from "../../../control/src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";

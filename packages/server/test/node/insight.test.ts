@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { hashOf } from "../../../control/src/traffic/distinct-keys.ts";
 import { addKeys } from "../../../control/src/traffic/tally.ts";
 import { TopKeys } from "../../../control/src/traffic/top-keys.ts";

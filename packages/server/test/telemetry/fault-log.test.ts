@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { TidegateError } from "tidegate";
+import { test } from "vitest";
 import { createFaultLog } from "../../src/telemetry/fault-log.ts";
 import { createLogLines, createManualTimers } from "../service-support.ts";
 

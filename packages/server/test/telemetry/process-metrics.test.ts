@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import type { Sample } from "../../src/telemetry/exposition.ts";
 import { watchProcess } from "../../src/telemetry/process-metrics.ts";
 

@@ -5,9 +5,8 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import type { Configuration } from "../../src/configuration.ts";
 import { accepted, load, rejected } from "../config/support.ts";
 import { createManualStore, createManualTimers, startTestService } from "../service-support.ts";
@@ -35,7 +34,7 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
     { tracing: { url: tracingUrl }, ...settings },
     { timers, ...ports },
   );
-  context.after(() => server.close());
+  context.onTestFinished(() => server.close());
   /** Stops the service, and returns its spans with their attributes as fields. */
   const spans = async () => {
     started.grpc.close();
@@ -98,7 +97,7 @@ test("there is no span without a valid, sampled trace of an accepted caller", as
 });
 
 test("a failing collector is logged once, and checks go on", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const { grpc, collector, log, spans } = await start(context);
   for (const [index, status] of [404, 404, 200].entries()) {

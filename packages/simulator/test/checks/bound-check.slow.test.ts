@@ -1,7 +1,6 @@
 // The check "bound" fails for a `hybrid` that is too generous: real limiters run another policy than the promised one.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { simulate, type TrafficOptions } from "tidegate-simulator";
+import { test } from "vitest";
 import { requireScenario, runNodes } from "../../src/simulate.ts";
 
 const BUCKET = tokenBucket({ capacity: 100, refill: "100/s" });

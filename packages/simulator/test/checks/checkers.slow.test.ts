@@ -1,7 +1,6 @@
 // The checks of a simulation: they pass if a promise is kept, and fail if it is exceeded by one unit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -12,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { type CheckResult, type Scenario, VirtualTime, validateScenario } from "tidegate-simulator";
+import { test } from "vitest";
 import type { Decision, Source } from "../../../tidegate/src/decisions/decision.ts";
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";

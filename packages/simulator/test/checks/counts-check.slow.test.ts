@@ -1,11 +1,11 @@
 // Drawn sequences of joins, stops, crashes and partitions, and the check of the counts after them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, fixedWindow, type Limit } from "tidegate";
 import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { checkCounts } from "../../src/checks/counts-check.ts";
 import type { Allowed } from "../../src/checks/judge.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";

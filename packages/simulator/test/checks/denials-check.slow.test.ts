@@ -1,7 +1,6 @@
 // The checks "denials" and "bound" find planted faults: the nodes run another policy than the one that was promised.
 
 import assert from "node:assert/strict";
-import { mock, test } from "node:test";
 import { calendarWindow, tokenBucket } from "tidegate";
 import {
   type ConfigurationOptions,
@@ -9,6 +8,7 @@ import {
   simulate,
   validateScenario,
 } from "tidegate-simulator";
+import { test, vi } from "vitest";
 import { BoundCheck } from "../../src/checks/bound-check.ts";
 import { DenialsCheck } from "../../src/checks/denials-check.ts";
 import type { DecidedRequest } from "../../src/world/simulated-node.ts";
@@ -46,13 +46,15 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
   const denials = new DenialsCheck(subject, () => true);
   const bound = new BoundCheck(subject);
   const record = denials.answered.bind(denials);
-  mock.method(DenialsCheck.prototype, "answered", (answer: DecidedRequest, nowUs: number) => {
-    record(answer, nowUs);
-    const { policy } = subject.configuration;
-    bound.answered({ ...answer, parts: answer.parts.map((part) => ({ ...part, policy })) });
-  });
+  vi.spyOn(DenialsCheck.prototype, "answered").mockImplementation(
+    (answer: DecidedRequest, nowUs: number) => {
+      record(answer, nowUs);
+      const { policy } = subject.configuration;
+      bound.answered({ ...answer, parts: answer.parts.map((part) => ({ ...part, policy })) });
+    },
+  );
   const report = await simulate(createScenario({ ...promised, ...planted }, requests, isSpread));
-  mock.restoreAll();
+  vi.restoreAllMocks();
   const run = report.configurations[0]!;
   return {
     run,

@@ -1,9 +1,9 @@
 // The check of gossip allows exactly what docs/measurements/bounds.md states, and gossip keeps that under floods.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
+import { test } from "vitest";
 import { GossipBound } from "../../src/checks/gossip-bound.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 

@@ -1,10 +1,10 @@
 // The quota nodes with simulated Envoys.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate-simulator";
 import { isRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
 const BASE = {

@@ -1,8 +1,8 @@
 // Three simulated Envoys on two nodes, while each Envoy in turn is replaced, or loses its stream.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { isRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { memoryClaimLog } from "../../../envoy-quota/src/claim-log.ts";
 import { QuotaNode } from "../../../envoy-quota/src/quota-node.ts";
 import { type EnvoyConnection, SimulatedEnvoy } from "../../src/envoys/simulated-envoy.ts";

@@ -1,8 +1,8 @@
 // Scenarios in YAML: valid ones are read, and problems are reported with line and column.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
+import { test } from "vitest";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
 

@@ -2,10 +2,9 @@
 // checks/counts-check.slow.test.ts runs gossip-restarts.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { listScenarios, loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 
@@ -62,7 +61,7 @@ test("every scenario of the package is valid and has a description", () => {
 });
 
 test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const { name, timeline, messagesPerEnvoySecond } of Object.values(
     await run("envoy-quota", { whole: true }),
@@ -80,7 +79,7 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
   }
 });
 
-test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong }, async () => {
+test("redis-killed: each onStoreFailure has a different cost", { tags: "long" }, async () => {
   const { deny, allow, local, share, "hybrid, share": hybrid } = await run("redis-killed");
   assert.ok(deny!.allowedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
   assert.ok(allow!.allowedOverIdeal! > 1.1);
@@ -94,7 +93,7 @@ test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong 
 });
 
 test("failover: the units of the lost half second are allowed again", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { "central, deny": central, "hybrid, deny": hybrid } = await run("failover", {
     whole: true,
@@ -107,7 +106,7 @@ test("failover: the units of the lost half second are allowed again", {
 });
 
 test("notifications: hybrid calls the store rarely, and stays within its overshoot", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { central, hybrid, local } = await run("notifications");
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01);
@@ -117,7 +116,7 @@ test("notifications: hybrid calls the store rarely, and stays within its oversho
 });
 
 test("attacker: the store has little load, and other users lose nothing", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { central, hybrid, gossip, local } = await run("attacker");
   const attacker = central!.traffic[1];
@@ -140,7 +139,7 @@ function ratio({ timeline }: ConfigurationReport, from: number, until: number): 
 }
 
 test("gossip-partition: each side allows the whole limit or its share, then the nodes converge", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const runs = await run("gossip-partition");
   const { "every 0.1 s": tenth, "every 1 s": second, "every 5 s": five } = runs;
@@ -168,7 +167,7 @@ test("gossip-partition: each side allows the whole limit or its share, then the 
 });
 
 test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { central, gossip, "gossip, by weight": weighted } = await run("regions");
   assert.ok(central!.latencyMs.p99 > 80 && central!.sources.fallback! > 0);
@@ -184,7 +183,7 @@ test("a limit in a scenario equals the same limit of the library", () => {
 });
 
 test("model-budgets: users keep their tokens, and the agent gets its budget", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { tokens, "tokens and calls": bounded } = await run("model-budgets", { whole: true });
   const [users, agent] = tokens!.traffic;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { readLog } from "../../src/logs/read-log.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { parseInstant } from "../../src/logs/parse-instant.ts";
 
 const NOON_MS = 1_769_860_800_000;

@@ -1,10 +1,10 @@
 // Logs of each format: the requests in them, ignored lines, and rejected files.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { parse } from "tidegate-schema";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { streamWithLog } from "../../src/files/replayed-logs.ts";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { readLog, streamLog } from "../../src/logs/read-log.ts";
@@ -365,7 +365,7 @@ test("a stream may be cut at any byte, and each file has its own header", async 
 });
 
 test("a wholly unsorted log of several runs is sorted stably, each time it is iterated", {
-  skip: onlyLong,
+  tags: "long",
 }, () => {
   const rows = Array.from(
     { length: 270_000 },

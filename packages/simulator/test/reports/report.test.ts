@@ -1,9 +1,9 @@
 // The page and the table of a report: they contain its figures, and escape all names.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type Report, simulate } from "tidegate-simulator";
+import { test } from "vitest";
 import { describeFault, linesOf, placeNames } from "../../src/reports/fault-marks.ts";
 import { createTicks } from "../../src/reports/report-chart.ts";
 import { writePage } from "../../src/reports/report-page.ts";

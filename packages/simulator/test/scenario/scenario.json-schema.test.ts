@@ -1,10 +1,10 @@
 // scenario.schema.json, which editors use, accepts the shipped scenarios and rejects wrong keys and values.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Ajv } from "ajv";
 import { listScenarios, loadShippedScenario } from "tidegate-simulator";
 import schema from "tidegate-simulator/scenario.schema.json" with { type: "json" };
+import { test } from "vitest";
 import { parse } from "yaml";
 
 const isValid = new Ajv({ allowUnionTypes: true }).compile(schema);

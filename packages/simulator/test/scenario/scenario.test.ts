@@ -1,9 +1,9 @@
 // All problems of a scenario are reported at once, each with its field, its value and the remedy.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, leakyBucket, tokenBucket } from "tidegate";
 import { type Scenario, simulate, validateScenario } from "tidegate-simulator";
+import { test } from "vitest";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 const right: Scenario = {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { slidingWindow, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { requireScenario, runNodes, runScenario } from "../../src/simulate.ts";
 
 /** Three callers send 40 requests in four seconds, once a minute. */

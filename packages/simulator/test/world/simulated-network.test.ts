@@ -1,7 +1,6 @@
 // The simulated network between nodes loses, repeats, reorders and blocks messages, and counts them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type NetworkPartition,
   SimulatedNetwork,
@@ -9,6 +8,7 @@ import {
   SimulatedTransport,
   VirtualTime,
 } from "tidegate-simulator";
+import { test } from "vitest";
 
 type Options = Omit<SimulatedNetworkOptions, "time">;
 

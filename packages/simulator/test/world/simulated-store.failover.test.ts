@@ -2,7 +2,6 @@
 // may cost.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import {
   type ConfigurationReport,
@@ -13,6 +12,7 @@ import {
   VirtualTime,
   validateScenario,
 } from "tidegate-simulator";
+import { test } from "vitest";
 import { createPolicy } from "../../../tidegate/src/policy/policy.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
 import type { DecidedRequest, SimulatedNode } from "../../src/world/simulated-node.ts";

@@ -1,9 +1,9 @@
 // Virtual time: events in their order, each with all that follows from it, and timers of a process that may be down.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { createLoop, VirtualTime } from "tidegate-simulator";
+import { test } from "vitest";
 import { LatencyHistogram } from "../../src/measure/latency-histogram.ts";
 import { createSeededRandom, createWeighted } from "../../src/world/seeded-random.ts";
 

@@ -2,10 +2,10 @@
 // `retryAfterMs` and `resetAfterMs` are exact, and a peek returns the answer of the check after it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { test } from "vitest";
 import { ALGORITHMS, checkedLimit, hardLimit, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";

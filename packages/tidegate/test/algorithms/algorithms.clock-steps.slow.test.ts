@@ -2,7 +2,6 @@
 // allows (no flood), and the longest time that it denies (no lock-out beyond one more window).
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type AlgorithmName,
   calendarWindow,
@@ -14,6 +13,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
 import { ALGORITHMS, COUNTING, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -2,7 +2,6 @@
 // of units a second are decided beside exact integers, and nothing drifts. Buckets have their own oracle beside this.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -13,6 +12,7 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -2,10 +2,10 @@
 // allow everything, and charge nothing that their limits deny. `nearLimit` is set from its threshold on.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { test } from "vitest";
 import {
   ALGORITHMS,
   COUNTING,

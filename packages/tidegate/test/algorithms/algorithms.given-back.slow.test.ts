@@ -2,9 +2,9 @@
 // gives back only units that are still in use, and its charges can cause a debt.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { ALGORITHMS, COUNTING, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";

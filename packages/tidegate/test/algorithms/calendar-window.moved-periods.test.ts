@@ -1,8 +1,8 @@
 // If the start of a calendar window moves, each unit ends with its own period, also under hybrid and gossip.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow } from "tidegate";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
 import { Cluster } from "../coordination/gossip/cluster.ts";
 import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";

@@ -2,10 +2,10 @@
 // most the limit, days of 23 and 25 hours included, so any span no longer than a window allows at most twice that.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, type Limit } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
@@ -139,7 +139,7 @@ const ruleArbitrary = fc.record({
 });
 
 test("calendar window: a local day, week or month allows at most the limit, any such span twice that", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   let beyond = 0;
   let odd = 0;

@@ -2,11 +2,11 @@
 // released nor extended returns when its ttl ends, and within one ttl even if the clock steps.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, type Decision, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

@@ -2,10 +2,10 @@
 // windows allows at most n + 1 times the limit. Two bursts beside a boundary do reach twice the limit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";

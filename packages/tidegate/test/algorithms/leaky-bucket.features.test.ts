@@ -1,8 +1,8 @@
 // A leaky bucket beside the other features of a policy.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, leakyBucket, type PolicyOptions } from "tidegate";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 
 const request = { policy: "mail", key: "ann" };

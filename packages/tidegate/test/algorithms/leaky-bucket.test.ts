@@ -2,10 +2,10 @@
 // of arrival, any span lets out at most the largest cost and the rate, and at most `queue` units wait.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Limit, leakyBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import {
   createBucketOracle,
   largeRuleArbitrary,

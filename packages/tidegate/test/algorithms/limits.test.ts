@@ -1,10 +1,10 @@
 // A limit is plain data, and one table describes the options of all algorithms.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
 import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/internal/options";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { limitArbitraries } from "../support/any-limit.ts";
 
 const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };

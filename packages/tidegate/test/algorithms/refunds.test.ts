@@ -1,9 +1,9 @@
 // Refunds to a bucket, compared with a queue of all units taken: the order in which units return, and when.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import {
   addRefund,
   createRefunds,

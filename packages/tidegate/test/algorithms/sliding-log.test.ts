@@ -2,10 +2,10 @@
 // denied only if it would go beyond that. The log never has more entries than the limit has units, plus one for debt.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";

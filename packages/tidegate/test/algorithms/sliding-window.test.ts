@@ -4,10 +4,10 @@
 // most 2 L - 1. A denied request may have to wait up to W longer than with an exact log.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { slidingWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";

@@ -1,8 +1,8 @@
 // check() with chargeDenied, beside the other features of a policy. The contract of stores has the plain case.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/s" })];

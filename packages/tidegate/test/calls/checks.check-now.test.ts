@@ -1,8 +1,8 @@
 // checkNow(): decisions without a promise.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 
 const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];

@@ -1,7 +1,6 @@
 // Flags of decisions that do not deny: soft limits, nearly used-up limits, shadow policies.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type Decision,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };

@@ -1,7 +1,6 @@
 // A list in one store: several policies and keys decided as one.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type CheckRequest,
   concurrency,
@@ -11,6 +10,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];

@@ -1,7 +1,6 @@
 // Request ids: the same id gets the same decision and is charged once, until it expires.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type CheckRequest,
   fixedWindow,
@@ -10,6 +9,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { splitId } from "../support/split-id.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

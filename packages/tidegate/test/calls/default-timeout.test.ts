@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { withDefaultTimeout } from "tidegate/internal/service";
+import { test } from "vitest";
 import { BUCKET, createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 import { settled } from "../support/manual-timer.ts";
 

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { contextOf } from "../../src/calls/call-context.ts";
 import {
   calendarWindow,
@@ -59,7 +58,7 @@ test("a grant can be repeated after the key has got a second window", async () =
 });
 
 test("a key keeps the same limits, and so its cached denial, while many others have different grants", {
-  skip: onlyLong,
+  tags: "long",
 }, () => {
   const { limiter } = prepare();
   const described = Array.from({ length: 10_010 }, (_, index) => {

@@ -2,7 +2,6 @@
 // Needs its own process: it sets the time zone.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { inspect } from "node:util";
 import {
   burst,
@@ -13,6 +12,7 @@ import {
   tokenBucket,
   type Warning,
 } from "tidegate";
+import { test } from "vitest";
 import { limitFetch } from "../../src/outgoing/limit-fetch.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 

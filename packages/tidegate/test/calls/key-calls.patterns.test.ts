@@ -1,8 +1,8 @@
 // reset and block take one exact key, and warn if it looks like a pattern.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const WARNS = {

@@ -1,8 +1,8 @@
 // `limits` of a peek: the numbers of every limit of the policy.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "tokens", key: "a" };

@@ -1,7 +1,6 @@
 // Units: one policy counts requests, tokens, money and concurrency, and one settlement ends all of it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
   type Warning,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createLimiter } from "../../src/create-limiter.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";

@@ -1,9 +1,9 @@
 // The short wait of a middleware for a permit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { scheduleSoon } from "../../src/calls/permit-wait.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";

@@ -1,10 +1,10 @@
 // setOverride: overrides that change one at a time while the limiter runs.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
 import { contextOf } from "tidegate/internal";
 import { compilePolicy } from "tidegate/internal/options";
+import { test } from "vitest";
 
 const bucket = (capacity: number, unit?: string) => [
   tokenBucket({ capacity, refill: "1/h", ...(unit && { unit }) }),

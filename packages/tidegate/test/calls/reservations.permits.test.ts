@@ -1,9 +1,9 @@
 // Permits with reserve, settle and extend: the holders of units, and the end of their ttls.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type Held, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { splitId } from "../support/split-id.ts";

@@ -1,7 +1,6 @@
 // reserve, settle and refund: the final charge, whatever happens between the estimate and the actual cost.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { numbersOf } from "../support/numbers-of.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 

@@ -1,7 +1,6 @@
 // Under a leaky bucket, a job of schedule takes nothing until it can start.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import {
   concurrency,
   type Limit,
@@ -11,6 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { describe, test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

@@ -1,7 +1,6 @@
 // schedule: waits for a turn under any limits, first come, first served.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -12,7 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";
@@ -305,7 +304,7 @@ test("when the limiter closes, waiting jobs are rejected", async () => {
 });
 
 test("beyond 50,000 waiting requests, one more is denied, but a key with room is served", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { limiter } = create();
   const request = { policy: "hour", key: "k" };

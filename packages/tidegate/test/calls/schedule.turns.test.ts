@@ -1,7 +1,6 @@
 // Trap 48: limiters that share a store take turns in schedule. Each stands for a process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   type Limit,
@@ -12,6 +11,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";

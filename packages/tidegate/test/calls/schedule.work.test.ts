@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
-import { test } from "node:test";
 import { concurrency } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { bareStore } from "../support/bare-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";

@@ -1,7 +1,6 @@
 // While the limits have room, the jobs of a queue do not wait for each other's round trips to the store.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -14,6 +13,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { describe, test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";

@@ -1,8 +1,8 @@
 // settle reuses the parts of a reservation that this limiter made, unless they may have changed.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limiter, type PolicyOptions } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const ann = { policy: "ai", key: "ann", cost: 10 };

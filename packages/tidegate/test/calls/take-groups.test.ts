@@ -2,9 +2,9 @@
 // given back.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CheckRequest, fixedWindow, type Limit, slidingLog, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

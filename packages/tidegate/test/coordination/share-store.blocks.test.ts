@@ -1,8 +1,8 @@
 // Blocks, peeks and changed limits through the stores around a shared store: guarded, credit, and the fallback.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { withSteady } from "../../src/runtime/steady-clock.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";

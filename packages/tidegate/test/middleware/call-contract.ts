@@ -1,9 +1,9 @@
 // The middleware contract for servers without HTTP responses. A call is a connection, a message or a gRPC call.
 
 import assert from "node:assert/strict";
-import { describe, it, type TestContext } from "node:test";
 import { tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { describe, it, type TestContext, vi } from "vitest";
 import { partsOf } from "../../src/ports/parts.ts";
 import { DOWN, failingStore } from "./contract-faults.ts";
 import {
@@ -44,14 +44,14 @@ export function testCalls(name: string, serve: ServeCalls): void {
     handle?: () => Promise<unknown>,
   ) {
     const setup = createSetup();
-    const handler = t.mock.fn(async () => handle?.());
+    const handler = vi.fn(async () => handle?.());
     const call = await serve(
       t,
       { limiter: setup.limiter, policy: "login", key: byUser, ...options },
       handler,
     );
     const status = async (headers = {}) => (await call(headers).reply).status;
-    return { ...setup, call, status, handled: () => handler.mock.callCount() };
+    return { ...setup, call, status, handled: () => handler.mock.calls.length };
   }
 
   describe(`middleware contract, ${name}`, () => {
@@ -137,11 +137,11 @@ export function testCalls(name: string, serve: ServeCalls): void {
       ],
     ] as const) {
       it(`replies ${expected} if ${condition}`, async (t) => {
-        const onError = t.mock.fn();
+        const onError = vi.fn();
         const { call, handled } = await start(t, { cost: () => 3, onError, ...options });
         const reply = await call().reply;
         assert.deepEqual(
-          [reply.status, handled(), onError.mock.callCount()],
+          [reply.status, handled(), onError.mock.calls.length],
           [expected, Number(expected === 200), Number(expected === 500)],
         );
         assert.doesNotMatch(JSON.stringify(reply), /on purpose/);
@@ -149,9 +149,9 @@ export function testCalls(name: string, serve: ServeCalls): void {
     }
 
     it("replies 500 and writes to the console if onError throws", async (t) => {
-      const warn = t.mock.method(console, "warn", () => {});
+      const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
       const { status } = await start(t, { key: fail, onError: fail });
-      assert.deepEqual([await status(), warn.mock.callCount()], [500, 1]);
+      assert.deepEqual([await status(), warn.mock.calls.length], [500, 1]);
     });
 
     it("waits in a queue, and leaves it if the client disconnects", async (t) => {
@@ -169,9 +169,9 @@ export function testCalls(name: string, serve: ServeCalls): void {
 
     it("lets a check queue for half a second, unless it is for a message", async (t) => {
       const { status, store } = await start(t, { policy: ["api", "login"], key: {} });
-      const run = t.mock.method(store, "run");
+      const run = vi.spyOn(store, "run");
       await status();
-      const [part] = partsOf(run.mock.calls[0]!.arguments[0]);
+      const [part] = partsOf(run.mock.calls[0]![0]);
       assert.equal(part!.maxQueueMs, name.endsWith("messages") ? undefined : 500);
     });
 

@@ -1,7 +1,7 @@
 // The middleware contract: clients are counted by an address that they cannot choose.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
+import { it } from "vitest";
 import {
   byUser,
   createSetup,

@@ -1,9 +1,9 @@
 // The middleware contract: responses to allowed and denied requests.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { parseList } from "structured-headers";
 import type { Decision } from "tidegate";
+import { it } from "vitest";
 import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
 
 export function describeAnswers(serve: Serve, problemType: string): void {

@@ -1,10 +1,10 @@
 // The middleware contract: faults and misuses are handed on or reported, never shown as denials, and let nothing pass.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { TidegateError, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
+import { it } from "vitest";
 import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
 
 export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");

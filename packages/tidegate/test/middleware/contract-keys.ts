@@ -1,7 +1,6 @@
 // The middleware contract: keys with limits of their own, and decisions that flag rather than deny.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import {
   concurrency,
   type Decision,
@@ -11,6 +10,7 @@ import {
   type PolicyOptions,
   tokenBucket,
 } from "tidegate";
+import { it } from "vitest";
 import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
 
 const FIELDS = ["ratelimit-policy", "ratelimit", "retry-after"];

@@ -1,8 +1,8 @@
 // The middleware contract: a list of policies is decided as one.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
+import { it } from "vitest";
 import {
   byUser,
   createGate,

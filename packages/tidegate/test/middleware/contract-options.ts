@@ -1,8 +1,8 @@
 // The middleware contract: each option works as documented.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import type { Decision } from "tidegate";
+import { it } from "vitest";
 import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
 
 function fieldsOf({ headers }: Response): Record<string, string> {

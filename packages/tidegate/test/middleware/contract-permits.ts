@@ -2,8 +2,8 @@
 // however that ends.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
+import { it } from "vitest";
 import {
   byUser,
   createGate,

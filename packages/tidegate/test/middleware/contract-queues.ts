@@ -1,9 +1,9 @@
 // The middleware contract: policies with a queue. Allowed requests wait for their turn, unless the client disconnects.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
+import { it } from "vitest";
 import { byUser, createSetup, get, pipeline, type Serve } from "./contract-setup.ts";
 
 export function describeQueues(serve: Serve): void {

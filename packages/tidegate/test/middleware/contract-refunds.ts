@@ -1,8 +1,8 @@
 // The middleware contract: refundWhen gives back the charge of a request, once, and nothing else.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { type Decision, fixedWindow, leakyBucket } from "tidegate";
+import { it } from "vitest";
 import {
   byUser,
   createGate,

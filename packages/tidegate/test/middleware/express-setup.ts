@@ -1,6 +1,5 @@
 // Shared by the tests of the Express middleware: a limiter on a manual clock, and servers that close after the tests.
 
-import { after } from "node:test";
 import type express from "express";
 import {
   concurrency,
@@ -10,6 +9,7 @@ import {
   memoryStore,
   tokenBucket,
 } from "tidegate";
+import { afterAll } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { listen } from "./adapter.ts";
 
@@ -28,6 +28,6 @@ export function createTestLimiter(): Limiter {
 /** Serves an application until the test is over, and returns its address. */
 export async function serve(application: express.Express): Promise<string> {
   const { url, close } = await listen(application);
-  after(close);
+  afterAll(close);
   return url;
 }

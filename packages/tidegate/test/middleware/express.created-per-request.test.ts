@@ -1,10 +1,10 @@
 // Middlewares that are created per request are found, and sound ways to create them late are not suspected.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import express, { type RequestHandler } from "express";
 import type { Warning } from "tidegate";
 import { rateLimit } from "tidegate/express";
+import { describe, it } from "vitest";
 import { answerError } from "./express-adapter.ts";
 import { createTestLimiter, serve } from "./express-setup.ts";
 

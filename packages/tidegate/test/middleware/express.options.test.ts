@@ -1,9 +1,9 @@
 // The Express middleware rejects wrong options at construction, and names them.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { type RateLimitOptions, rateLimit } from "tidegate/express";
+import { describe, it } from "vitest";
 import { createTestLimiter } from "./express-setup.ts";
 
 describe("rateLimit options", () => {

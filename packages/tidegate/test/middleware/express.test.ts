@@ -4,12 +4,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { describe, it } from "node:test";
 import express from "express";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, rateLimit } from "tidegate/express";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { asShared } from "tidegate-test-support/stores";
+import { describe, it } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
 import { answerError, EXPRESS } from "./express-adapter.ts";

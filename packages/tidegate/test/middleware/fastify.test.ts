@@ -1,10 +1,10 @@
 // The Fastify plugin: the contract, and features of Fastify alone.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import Fastify, { type FastifyRequest } from "fastify";
 import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
+import { describe, it } from "vitest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
 import { createSetup, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { registerHooks } from "node:module";
-import { it } from "node:test";
+import { it } from "vitest";
 
 it("tidegate/fetch, /hono, /next and /ai import only files of the library", async (t) => {
   const names = ["tidegate/fetch", "tidegate/hono", "tidegate/next", "tidegate/ai"];
@@ -16,7 +16,7 @@ it("tidegate/fetch, /hono, /next and /ai import only files of the library", asyn
       return next(specifier, context);
     },
   });
-  t.after(() => hooks.deregister());
+  t.onTestFinished(() => hooks.deregister());
   for (const name of names) await import(name);
   assert.deepEqual(imported, names);
 });

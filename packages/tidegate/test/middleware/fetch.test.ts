@@ -1,9 +1,9 @@
 // "tidegate/fetch": the contract, and the bodies and headers of standard responses.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { getRequestListener } from "@hono/node-server";
 import { decisionOf, withRateLimit } from "tidegate/fetch";
+import { describe, it } from "vitest";
 import { listen } from "./adapter.ts";
 import { createSetup, fail, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";

@@ -1,7 +1,6 @@
 // "tidegate/grpc": the contract, and streams, methods and trailers.
 
 import assert from "node:assert/strict";
-import { describe, it, type TestContext } from "node:test";
 import { promisify } from "node:util";
 import {
   type CallOptions,
@@ -23,6 +22,7 @@ import {
   type RateLimitOptions,
   rateLimit,
 } from "tidegate/grpc";
+import { describe, it, type TestContext } from "vitest";
 import { translator } from "./adapter.ts";
 import { CALLBACKS, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -57,7 +57,7 @@ async function start(
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
     "grpc.enable_http_proxy": 0,
   });
-  t.after(() => {
+  t.onTestFinished(() => {
     client.close();
     server.forceShutdown();
   });

@@ -1,12 +1,12 @@
 // The Hono middleware: the contract, and features of Hono alone.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { getRequestListener } from "@hono/node-server";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { streamText } from "hono/streaming";
 import { type RateLimitOptions, rateLimit } from "tidegate/hono";
+import { describe, it } from "vitest";
 import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
 import { createSetup } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
@@ -58,7 +58,7 @@ describe("rateLimit on Hono", () => {
       .get("/text", (c) => c.text("tide"))
       .get("/stream", (c) => streamText(c, async (stream) => void stream.write("tide")));
     const server = await listen(getRequestListener(app.fetch));
-    t.after(() => server.close());
+    t.onTestFinished(() => server.close());
     const see = async (path: string) => {
       const response = await fetch(server.url + path);
       return [await response.text(), response.headers.get("content-length")];

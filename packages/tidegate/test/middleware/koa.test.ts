@@ -1,9 +1,9 @@
 // The middleware contract on Koa.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import Koa from "koa";
 import { type RateLimitOptions, rateLimit } from "tidegate/koa";
+import { test } from "vitest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
 import { createSetup, get } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
@@ -39,7 +39,7 @@ test("Koa's own error handler keeps the headers", async (t) => {
   app.use(rateLimit({ limiter: createSetup().limiter, policy: "login", cost: 2, onDenied }));
   app.use((ctx) => ctx.throw(401));
   const server = await listen(app.callback());
-  t.after(server.close);
+  t.onTestFinished(server.close);
   for (const expected of [
     [401, '"login";r=0;t=60', null],
     [429, '"login";r=0;t=60', "60"],

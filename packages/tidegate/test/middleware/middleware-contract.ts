@@ -1,7 +1,7 @@
 // The contract of every middleware: one suite, run over an adapter for each framework. It sends requests to
 // a real server over loopback, and depends on nothing but fetch.
 
-import { after, describe } from "node:test";
+import { afterAll, describe } from "vitest";
 import { describeAddresses } from "./contract-addresses.ts";
 import { describeAnswers } from "./contract-answers.ts";
 import { describeFaults } from "./contract-faults.ts";
@@ -17,7 +17,7 @@ import type { MiddlewareAdapter, RunningServer, ServerOptions } from "./contract
 export function testMiddleware(adapter: MiddlewareAdapter): void {
   describe(`middleware contract, ${adapter.name}`, () => {
     const cleanups: (() => Promise<void>)[] = [];
-    after(async () => {
+    afterAll(async () => {
       for (const cleanup of cleanups) await cleanup();
     });
 

@@ -1,7 +1,6 @@
 // "tidegate/nest": the contract on both platforms, and the module and decorator.
 
 import assert from "node:assert/strict";
-import { describe, it, type TestContext } from "node:test";
 import {
   All,
   type ArgumentsHost,
@@ -20,6 +19,7 @@ import { FastifyAdapter } from "@nestjs/platform-fastify";
 import type { Request, Response } from "express";
 import type { Decision } from "tidegate";
 import { RateLimit, RateLimitGuard, RateLimitModule, type RateLimitOptions } from "tidegate/nest";
+import { describe, it, type TestContext } from "vitest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
 import { createSetup, get, type ServerOptions } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
@@ -104,7 +104,7 @@ testMiddleware({
 describe("RateLimitModule", () => {
   async function start(t: TestContext, metadata: ModuleMetadata) {
     const server = await listen((await (await createApplication(metadata)).init()).getHttpServer());
-    t.after(server.close);
+    t.onTestFinished(server.close);
     return async (path: string) => (await (await get(server, {}, path)).json()) as Decision;
   }
 
@@ -202,7 +202,7 @@ describe("RateLimitModule", () => {
       providers: [{ provide: APP_FILTER, useValue: { catch: ErrorFilter.prototype.catch } }],
     });
     const server = await listen((await app.init()).getHttpServer());
-    t.after(server.close);
+    t.onTestFinished(server.close);
     assert.equal((await get(server, { accept: "text/html" }, "/page")).status, 418);
   });
 

@@ -1,9 +1,9 @@
 // The functions that a server action calls. test/outside/frameworks runs Next.js itself.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { denialMessage, rateLimitHeaders } from "tidegate";
 import { clientIp, withRateLimit } from "tidegate/next";
+import { test } from "vitest";
 import { createSetup } from "./contract-setup.ts";
 
 const { limiter } = createSetup();

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
-import { describe, it, type TestContext } from "node:test";
 import { Server } from "socket.io";
 import { io as connect, type Socket, type SocketOptions } from "socket.io-client";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -15,7 +14,7 @@ import {
   limitMessages,
   type SocketIoMessage,
 } from "tidegate/socket.io";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, it, type TestContext, vi } from "vitest";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
@@ -24,7 +23,7 @@ async function start(t: TestContext) {
   const server = createServer();
   const io = new Server(server);
   const { url } = await listen(server);
-  t.after(() => void io.close());
+  t.onTestFinished(() => void io.close());
   function open(extraHeaders: Record<string, string> = {}, options: SocketOptions = {}) {
     const client = connect(url, {
       ...options,
@@ -33,7 +32,7 @@ async function start(t: TestContext) {
       forceNew: true,
       reconnection: false,
     });
-    t.after(() => void client.disconnect());
+    t.onTestFinished(() => void client.disconnect());
     return client;
   }
   return { io, open };
@@ -131,24 +130,24 @@ describe("Socket.IO", () => {
     const { io, open } = await start(t);
     const { limiter } = createSetup();
     io.on("connection", limitMessages({ limiter, policy: "api", cost: 4, onDenied: () => null }));
-    const onEvent = t.mock.fn();
+    const onEvent = vi.fn();
     const { error } = await open().onAny(onEvent).emit("typing").emitWithAck("say");
-    assert.deepEqual([error.status, onEvent.mock.callCount()], [429, 0]);
+    assert.deepEqual([error.status, onEvent.mock.calls.length], [429, 0]);
   });
 
   it("reports an answer of onDenied that cannot be serialized, and denies the event", async (t) => {
     const { io, open } = await start(t);
-    const onError = t.mock.fn();
+    const onError = vi.fn();
     const onDenied = () => ({ toJSON: () => assert.fail("no JSON") });
     io.on(
       "connection",
       limitMessages({ limiter: createSetup().limiter, policy: "api", cost: 4, onDenied, onError }),
     );
     assert.equal((await open().emitWithAck("say")).error.status, 500);
-    assert.match(onError.mock.calls[0]!.arguments[0].message, /no JSON/);
+    assert.match(onError.mock.calls[0]![0].message, /no JSON/);
   });
 
-  it("disconnects a socket whose waiting messages exceed 32 MiB", { skip: onlyLong }, async (t) => {
+  it("disconnects a socket whose waiting messages exceed 32 MiB", { tags: "long" }, async (t) => {
     const { io, open } = await start(t);
     const key = () => new Promise<string>(() => {});
     io.on("connection", limitMessages({ limiter: createSetup().limiter, policy: "api", key }));

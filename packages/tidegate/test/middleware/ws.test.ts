@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
-import { describe, it, type TestContext } from "node:test";
 import {
   type ConnectionOptions,
   decisionOf,
@@ -13,7 +12,7 @@ import {
   type MessageOptions,
   type WsMessage,
 } from "tidegate/ws";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, it, type TestContext, vi } from "vitest";
 import WebSocket, { type ServerOptions, WebSocketServer } from "ws";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
@@ -23,10 +22,10 @@ async function start(t: TestContext, options: ServerOptions = {}) {
   const server = createServer();
   const sockets = new WebSocketServer({ server, ...options });
   const { url, close } = await listen(server);
-  t.after(() => void close());
+  t.onTestFinished(() => void close());
   function open(headers = {}, ...messages: string[]) {
     const client = new WebSocket(url.replace("http", "ws"), { headers }).on("error", () => {});
-    t.after(() => client.terminate());
+    t.onTestFinished(() => client.terminate());
     return client.once("open", () => {
       for (const message of messages) client.send(message);
     });
@@ -107,7 +106,7 @@ describe("ws", () => {
   it("passes the error of a handler to onError and refundWhen", async (t) => {
     const { sockets, open } = await start(t);
     const { limiter, store } = createSetup();
-    const onError = t.mock.fn();
+    const onError = vi.fn();
     sockets.on(
       "connection",
       limitMessages(fail, {
@@ -119,7 +118,7 @@ describe("ws", () => {
     );
     open({}, "hello");
     await store.untilAsked("settle", 1);
-    assert.equal(onError.mock.callCount(), 1);
+    assert.equal(onError.mock.calls.length, 1);
   });
 
   it("sends the default denial if onDenied returns no message", async (t) => {
@@ -142,7 +141,7 @@ describe("ws", () => {
   });
 
   it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async (t) => {
-    const socket = Object.assign(new EventEmitter(), { close: t.mock.fn() });
+    const socket = Object.assign(new EventEmitter(), { close: vi.fn() });
     const sizes: number[] = [];
     const { limiter } = createSetup();
     const handler = ({ data }: WsMessage) => sizes.push((data as Buffer).length);
@@ -158,12 +157,12 @@ describe("ws", () => {
     ] as const) {
       for (const size of burst) socket.emit("message", Buffer.alloc(size), true);
       await new Promise(setImmediate);
-      assert.equal(socket.close.mock.callCount() > 0, closes);
+      assert.equal(socket.close.mock.calls.length > 0, closes);
     }
     assert.deepEqual(sizes, [large, 1, 2, large]);
   });
 
-  it("closes a socket with more than 10,000 undecided messages", { skip: onlyLong }, async (t) => {
+  it("closes a socket with more than 10,000 undecided messages", { tags: "long" }, async (t) => {
     const { sockets, open } = await start(t);
     const key = () => new Promise<string>(() => {});
     sockets.on(

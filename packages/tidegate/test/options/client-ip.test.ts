@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
-import { describe, it } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { describe, it } from "vitest";
 import { addressKey, validateIpv6Prefix } from "../../src/options/client-ip.ts";
 
 describe("addressKey", () => {

@@ -1,9 +1,9 @@
 // Durations have their everyday meaning, or are rejected with a hint. None is guessed, and none is inexact.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { parseDuration } from "../../src/options/duration.ts";
 import { assertRejected, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
 

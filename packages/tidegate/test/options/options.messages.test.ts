@@ -1,8 +1,8 @@
 // The messages of the checks: suggestions, and no passwords.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { optionError, show, validateWord } from "tidegate/internal/options";
+import { test } from "vitest";
 
 const WORDS = ["memory", "central", "for", "error"];
 const suggestions: readonly (readonly [string, string | undefined])[] = [

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, type FieldProblem, fixedWindow, TidegateError } from "tidegate";
 import {
   describeProblem,
@@ -8,6 +7,7 @@ import {
   within,
   withPath,
 } from "tidegate/internal/options";
+import { test } from "vitest";
 
 const TEXTS: readonly (readonly [FieldProblem, string])[] = [
   [{ path: ["cost"], expected: "a number", got: '"x"' }, 'cost must be a number, got "x"'],

@@ -1,9 +1,9 @@
 // Rates have their everyday meaning, or are rejected. If there is a valid text for the same rate, the message has it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { NONE_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
 import { assertRejected, nearlyRight, spelledDuration } from "./spellings.ts";

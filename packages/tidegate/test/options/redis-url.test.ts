@@ -1,9 +1,9 @@
 // URLs of Redis in their usual spellings.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { parseRedisUrl, redactUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
+import { test } from "vitest";
 
 const plain = {
   kind: "single",

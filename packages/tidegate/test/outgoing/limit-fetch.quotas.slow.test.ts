@@ -1,7 +1,6 @@
 // How much of a quota limitFetch uses, and how often it is denied: four minutes of simulated time for each server.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import {
   concurrency,
   createLimiter,
@@ -11,6 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
+import { type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../src/runtime/system.ts";
 import {
   type Api,
@@ -29,7 +29,10 @@ const MINUTE = { limit: 60, window: "1m" };
 
 /** Runs two processes with two callers each. */
 async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5, second = 10 } = {}) {
-  t.mock.timers.enable({ apis: ["Date", "setTimeout"], now: Date.UTC(2026, 9, 21, 7, 28, second) });
+  vi.useFakeTimers({
+    toFake: ["Date", "setTimeout", "clearTimeout"],
+    now: Date.UTC(2026, 9, 21, 7, 28, second),
+  });
   const limits = [leakyBucket({ rate, queue: 100 }), concurrency({ limit: permits, ttl: "30s" })];
   const limiter = createLimiter({ policies: { api: { limits } } });
   const counts = { served: 0, denied: 0, longestStopMs: 0 };
@@ -48,7 +51,7 @@ async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5, second
   });
   for (let ms = 0; ms < 240_000; ms += STEP_MS) {
     await new Promise(setImmediate);
-    t.mock.timers.tick(STEP_MS);
+    vi.advanceTimersByTime(STEP_MS);
     counts.longestStopMs = Math.max(counts.longestStopMs, Date.now() - sentAt);
   }
   abort.abort();
@@ -160,7 +163,7 @@ for (const [name, status, fields, pauseMs] of [
   ["a bare 503", 503, {}, 0],
 ] as const)
   test(`${name} pauses for ${pauseMs} ms`, async (t) => {
-    t.mock.timers.enable({ apis: ["Date"], now: Date.UTC(2026, 9, 21) });
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
     const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
     const key = { policy: "api", key: "us" } as const;
     const fetch = async () => respond(status, fields);
@@ -170,14 +173,14 @@ for (const [name, status, fields, pauseMs] of [
 
 /** Returns a function that makes one call, and returns the pause that its response causes. */
 function measurePauses(t: TestContext) {
-  t.mock.timers.enable({ apis: ["Date"], now: Date.UTC(2026, 9, 21) });
+  vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
   const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
   const key = { policy: "api", key: "us" } as const;
   return async (head: ResponseInit) => {
     const fetch = async () => new Response(null, head);
     await limitFetch({ limiter, ...key, fetch, retries: 0 })("https://api.example.com");
     const pauseMs = (await limiter.peek(key)).retryAfterMs!;
-    t.mock.timers.tick(pauseMs);
+    vi.advanceTimersByTime(pauseMs);
     return pauseMs;
   };
 }
@@ -186,7 +189,7 @@ test("the backoff starts anew after a quiet minute", async (t) => {
   const pauseAfter = measurePauses(t);
   for (const seconds of [1, 2, 4, 8, 16, 32, 32, 32])
     assert.equal(await pauseAfter({ status: 429 }), 1_000 * seconds);
-  t.mock.timers.tick(61_000);
+  vi.advanceTimersByTime(61_000);
   assert.equal(await pauseAfter({ status: 429 }), 1_000);
 });
 

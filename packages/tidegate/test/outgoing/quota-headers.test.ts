@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { test } from "vitest";
 import { readQuotas, readWaitMs } from "../../src/outgoing/quota-headers.ts";
 
 const NOW_MS = Date.UTC(2026, 9, 21, 7, 28);

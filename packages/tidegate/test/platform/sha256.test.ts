@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { portableSha256 } from "../../src/platform/sha256.ts";
 
 function assertSameHash(text: string): void {

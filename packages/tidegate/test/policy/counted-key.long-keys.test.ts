@@ -2,7 +2,6 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   createLimiter,
@@ -11,7 +10,8 @@ import {
   type LimiterOptions,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { countedKey } from "../../src/policy/counted-key.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -102,7 +102,7 @@ for (const [name, call] of Object.entries(calls)) {
 }
 
 test("trap 8: 60,000 keys of 1,024 characters take less than 20 MB", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const limiter = createLimiter({ policies: { api: { limits } } });
   const before = heapUsed();

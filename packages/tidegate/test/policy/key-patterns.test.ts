@@ -1,9 +1,9 @@
 // The most specific pattern wins, in whatever order the patterns were added.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
 import { OverrideTable } from "../../src/policy/override-table.ts";
 import { assertRejected } from "../options/spellings.ts";

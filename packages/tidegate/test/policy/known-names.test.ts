@@ -1,7 +1,6 @@
 // The type check is half of these tests: it fails if a line after @ts-expect-error compiles.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   burst,
   type CheckRequest,
@@ -12,6 +11,7 @@ import {
   type LimiterOptions,
   type PolicyOptions,
 } from "tidegate";
+import { test } from "vitest";
 
 const api = { limits: [fixedWindow({ limit: 10, window: "1h" })] };
 const unknown = { code: "UNKNOWN_POLICY" };

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { LargeMap } from "../../src/policy/large-map.ts";
 
-test("a large map has each key once, across its parts", { skip: onlyLong }, () => {
+test("a large map has each key once, across its parts", { tags: "long" }, () => {
   const [large, usual] = [new LargeMap<{ step: number }>(), new Map<string, { step: number }>()];
   for (let step = 0; step < 500_000; step += 1) {
     const key = `${(step * 7_919) % 300_000}`;

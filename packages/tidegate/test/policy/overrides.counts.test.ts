@@ -2,10 +2,10 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type PolicyOptions, slidingLog, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 

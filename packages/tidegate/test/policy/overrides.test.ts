@@ -1,7 +1,6 @@
 // Overrides: keys with other limits, without limits, or blocked, and the end of an override.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -10,6 +9,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const window = (limit: number) => [fixedWindow({ limit, window: "1h" })];

@@ -1,7 +1,6 @@
 // Plans, the limits of a request, and overrides on top of both.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -11,6 +10,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { writtenLimits } from "tidegate/internal/options";
+import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

@@ -1,6 +1,6 @@
 import { strict as assert } from "node:assert";
-import { test } from "node:test";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import {
   createLimiter,
   fixedWindow,

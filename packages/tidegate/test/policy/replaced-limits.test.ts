@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   burst,
   concurrency,
@@ -9,6 +8,7 @@ import {
   type LimitChoice,
   type PolicyOptions,
 } from "tidegate";
+import { test } from "vitest";
 
 const per = (window: string, limit: number, name?: string) => fixedWindow({ limit, window, name });
 

@@ -1,7 +1,6 @@
 // A node's share of a limit, for every algorithm. All shares together never exceed the limit.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -14,6 +13,7 @@ import {
 } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { shareOfPolicy } from "../../src/policy/node-share.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";

@@ -1,7 +1,6 @@
 // `thresholds` beyond the contract of the stores: the option, the hook, failures, hybrid and gossip.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type Crossing,
   createLimiter,
@@ -10,6 +9,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../simulator/src/world/seeded-random.ts";
 import { unitsAt } from "../../src/policy/crossings.ts";
 import { Cluster } from "../coordination/gossip/cluster.ts";

@@ -1,11 +1,11 @@
 // Stores and gossip are opaque, and work with the limiter of another copy of the library.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } from "tidegate";
 import { gossip } from "tidegate/gossip";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { asShared, type StandIn } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { sharedByCopies } from "../../src/platform/shared-by-copies.ts";
 import { SPLIT_AGAIN } from "../../src/ports/store.ts";
 import { bareStore } from "../support/bare-store.ts";
@@ -45,7 +45,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
 test("the shared values of an earlier version in the process are left alone", (context) => {
   const earlier = Symbol.for("tidegate.example");
   Reflect.set(globalThis, earlier, "another shape");
-  context.after(() => Reflect.deleteProperty(globalThis, earlier));
+  context.onTestFinished(() => Reflect.deleteProperty(globalThis, earlier));
   assert.equal(
     sharedByCopies("example", () => "this shape"),
     "this shape",

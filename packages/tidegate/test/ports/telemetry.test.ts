@@ -2,9 +2,9 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Telemetry, type Warning } from "tidegate";
 import { createSystemClock, guardTelemetry, withWarnings, wrapStore } from "tidegate/internal";
+import { test, vi } from "vitest";
 import { createFaultyStore } from "../support/faulty-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -42,11 +42,11 @@ test("onWarning receives an outage and its end", async () => {
 });
 
 test("onDecision and onThreshold keep the process warnings, and onCircuitChange replaces them", async (t) => {
-  const { mock } = t.mock.method(process, "emitWarning", () => {});
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await runOutage({ onCircuitChange() {} });
-  assert.equal(mock.callCount(), 0);
+  assert.equal(mock.calls.length, 0);
   await runOutage({ onDecision() {}, onThreshold() {} });
-  assert.equal(mock.callCount(), 2);
+  assert.equal(mock.calls.length, 2);
 });
 
 test("onWarning receives overload and full memory", () => {

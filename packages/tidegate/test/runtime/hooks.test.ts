@@ -2,12 +2,12 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, slidingLog, type Warning } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { redisStore } from "tidegate/redis";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
+import { test, vi } from "vitest";
 import { settled } from "../support/manual-timer.ts";
 
 const limits = [slidingLog({ limit: 2, window: "1h" })];
@@ -22,7 +22,7 @@ const FAILURES = {
 
 for (const [kind, fail] of Object.entries(FAILURES)) {
   test(`a hook that ${kind} is reported once, and the requests are decided`, async (t) => {
-    t.mock.timers.enable({ apis: ["Date"] });
+    vi.useFakeTimers({ toFake: ["Date"], now: 0 });
     const warnings: Warning[] = [];
     const limiter = createLimiter({
       policies,
@@ -53,20 +53,20 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
   };
   for (const [name, open] of Object.entries(UNREACHABLE)) {
     test(`a ${name} outlasts an outage in which every hook ${kind}`, async (t) => {
-      const { mock } = t.mock.method(process, "emitWarning", () => {});
+      const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
       const limiter = open();
-      t.after(() => limiter.close());
+      t.onTestFinished(() => limiter.close());
       const sources = new Set<unknown>();
       await eventually(async () => {
         sources.add(await limiter.check(ann).then(({ source }) => source, String));
-        assert.match(mock.calls.map((call) => call.arguments[0]).join(), /onCircuitChange failed/);
+        assert.match(mock.calls.map((call) => call[0]).join(), /onCircuitChange failed/);
       });
       assert.deepEqual([...sources], ["fail-open"]);
     });
   }
 
   test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async (t) => {
-    const { mock } = t.mock.method(process, "emitWarning", () => {});
+    const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const limiter = createLimiter<string>({ policies });
     const send = async (more: object) =>
       withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...more })(
@@ -77,6 +77,6 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
     assert.equal((await limiter.peek(ann)).remaining, 2);
     assert.equal((await send({ plan: () => "gone", onWarning: fail })).status, 200);
     await settled();
-    assert.match(mock.calls.map((call) => call.arguments[0]).join(), /unknown plan/);
+    assert.match(mock.calls.map((call) => call[0]).join(), /unknown plan/);
   });
 }

@@ -1,8 +1,8 @@
 // The clock for an application's tests, and a limiter that has it in place of a store.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, createLimiter, manualClock } from "tidegate";
+import { test } from "vitest";
 
 test("a manual clock starts at a date or at milliseconds, and rejects other units", () => {
   const date = new Date("2026-03-31T23:59:59Z");

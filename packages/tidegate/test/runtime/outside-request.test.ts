@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createRequire } from "node:module";
-import { test } from "node:test";
+import { test } from "vitest";
 
 test("shared work has no context, even if a request has loaded the library", async () => {
   const storage = new AsyncLocalStorage<string>();

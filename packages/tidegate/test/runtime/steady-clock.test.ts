@@ -1,8 +1,8 @@
 // Clocks of an application, which may lack some parts.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, manualClock, memoryStore } from "tidegate";
+import { test } from "vitest";
 import { withSteady } from "../../src/runtime/steady-clock.ts";
 import { createSystemClock } from "../../src/runtime/system-clock.ts";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import os from "node:os";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { type TestContext, test, vi } from "vitest";
 import { createSystemClock } from "../../src/runtime/system-clock.ts";
 
 const START_MS = Date.UTC(2026, 0, 1);
@@ -13,10 +13,10 @@ function createMachine(t: TestContext) {
   let monotonicMs = 1_000;
   let wallMs = START_MS;
   let uptimeMs = 5_000;
-  t.mock.method(performance, "now", () => monotonicMs);
-  t.mock.method(Date, "now", () => wallMs);
+  vi.spyOn(performance, "now").mockImplementation(() => monotonicMs);
+  vi.spyOn(Date, "now").mockImplementation(() => wallMs);
   // macOS rounds it to seconds.
-  t.mock.method(os, "uptime", () => Math.floor(uptimeMs / 1_000));
+  vi.spyOn(os, "uptime").mockImplementation(() => Math.floor(uptimeMs / 1_000));
   const clock = createSystemClock();
   const startUs = clock.steady();
   return {
@@ -85,14 +85,14 @@ test("durations include the time that the machine sleeps, but no change of the w
 for (const isCreatedFirst of [true, false]) {
   test(`follows fake timers that begin ${isCreatedFirst ? "after" : "before"} it, and outlasts them`, async (t) => {
     const first = createSystemClock();
-    t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     const clock = isCreatedFirst ? first : createSystemClock();
     const startUs = clock.steady();
-    t.mock.timers.tick(3_600_000);
+    vi.advanceTimersByTime(3_600_000);
     assert.equal(clock.now(), 1_000 * Date.now());
     const fakeUs = clock.steady();
     assert.equal(fakeUs - startUs, 3_600_000_000);
-    t.mock.timers.reset();
+    vi.useRealTimers();
     assert.ok(clock.steady() >= fakeUs, "the way back is a change of the wall clock");
     assert.ok(clock.steppedUs < -3_000_000_000);
     await eventually(() => assert.ok(clock.steady() > fakeUs + 2_000));

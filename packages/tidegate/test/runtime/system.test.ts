@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { BACKGROUND } from "../../src/ports/timer.ts";
 import { systemTimer } from "../../src/runtime/system.ts";
 

@@ -2,7 +2,7 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test, vi } from "vitest";
 import { systemTimer } from "../../src/runtime/system.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -10,41 +10,41 @@ import { settled } from "../support/manual-timer.ts";
 const DAY_MS = 86_400_000;
 
 test("runs a callback once after its delay, unless it is cancelled", (t) => {
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let runs = 0;
   const count = () => {
     runs += 1;
   };
   systemTimer.after(1_000, count);
   const cancel = systemTimer.after(1_000, count);
-  t.mock.timers.tick(999);
+  vi.advanceTimersByTime(999);
   cancel();
   assert.equal(runs, 0);
-  t.mock.timers.tick(1);
+  vi.advanceTimersByTime(1);
   assert.equal(runs, 1);
   cancel();
-  t.mock.timers.tick(10_000);
+  vi.advanceTimersByTime(10_000);
   assert.equal(runs, 1);
 });
 
 test("supports delays longer than the maximum of setTimeout, 25 days", (t) => {
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const longestMs = 2 ** 31 - 1;
   const runs: string[] = [];
   systemTimer.after(25 * DAY_MS, () => runs.push("25"));
   systemTimer.after(90 * DAY_MS, () => runs.push("90"));
   const cancel = systemTimer.after(90 * DAY_MS, () => runs.push("cancelled"));
-  t.mock.timers.tick(longestMs);
-  t.mock.timers.tick(25 * DAY_MS - longestMs - 1);
+  vi.advanceTimersByTime(longestMs);
+  vi.advanceTimersByTime(25 * DAY_MS - longestMs - 1);
   assert.deepEqual(runs, []);
-  t.mock.timers.tick(1);
+  vi.advanceTimersByTime(1);
   assert.deepEqual(runs, ["25"]);
   cancel();
-  t.mock.timers.tick(2 * longestMs - 25 * DAY_MS);
-  t.mock.timers.tick(longestMs);
-  t.mock.timers.tick(90 * DAY_MS - 3 * longestMs - 1);
+  vi.advanceTimersByTime(2 * longestMs - 25 * DAY_MS);
+  vi.advanceTimersByTime(longestMs);
+  vi.advanceTimersByTime(90 * DAY_MS - 3 * longestMs - 1);
   assert.deepEqual(runs, ["25"]);
-  t.mock.timers.tick(1);
+  vi.advanceTimersByTime(1);
   assert.deepEqual(runs, ["25", "90"]);
 });
 
@@ -58,13 +58,13 @@ test("cancelled timers with long delays leave nothing behind", async () => {
 });
 
 test("ticks still end if the library was loaded under the fake timers of a test", async (t) => {
-  const fake = t.mock.method(globalThis, "setImmediate", () => undefined);
+  const fake = vi.spyOn(globalThis, "setImmediate").mockImplementation(() => undefined);
   const { systemScheduler } = await import(
     `${import.meta.resolve("../../src/runtime/system.ts")}?again`
   );
-  fake.mock.restore();
-  const work = t.mock.fn();
+  fake.mockRestore();
+  const work = vi.fn();
   systemScheduler.afterTick(work);
   await settled();
-  assert.equal(work.mock.callCount(), 1);
+  assert.equal(work.mock.calls.length, 1);
 });

@@ -1,8 +1,8 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { CircuitState } from "tidegate";
+import { test, vi } from "vitest";
 import { withSteady } from "../../src/runtime/steady-clock.ts";
 import { createWarningTelemetry, emitWarning } from "../../src/runtime/warnings.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -51,7 +51,7 @@ test("a store that fails again and again is reported every ten seconds", () => {
 });
 
 test("a platform without process warnings gets them on its console", (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   const { process } = globalThis;
   try {
     Reflect.deleteProperty(globalThis, "process");
@@ -59,5 +59,5 @@ test("a platform without process warnings gets them on its console", (t) => {
   } finally {
     globalThis.process = process;
   }
-  assert.deepEqual(warn.mock.calls[0]?.arguments, ["[TIDEGATE_TEST] TidegateWarning: slow"]);
+  assert.deepEqual(warn.mock.calls[0], ["[TIDEGATE_TEST] TidegateWarning: slow"]);
 });

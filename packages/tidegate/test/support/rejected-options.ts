@@ -1,8 +1,8 @@
 // Tests of invalid options, as a table.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { TidegateError } from "tidegate";
+import { test } from "vitest";
 
 /** A call with an invalid option, and its error message. */
 export type Rejected = [name: string, make: () => unknown, message: string];

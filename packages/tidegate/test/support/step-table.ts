@@ -1,9 +1,9 @@
 // Runs tables of checks and their expected answers for one key. The limits may change between two steps.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { test } from "vitest";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "./manual-clock.ts";
 

@@ -1,10 +1,10 @@
 // The commands and the log while a real Redis is down.
 
 import assert from "node:assert/strict";
-import { after, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { afterAll, type TestContext, test } from "vitest";
 import { parse } from "yaml";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { startWithFrontends } from "../../../src/service.ts";
@@ -12,11 +12,11 @@ import { bucket, startNode } from "../../frontends/admin/support.ts";
 import { createLogLines, PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 async function startOutage(context: TestContext) {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const { api, login } = PATIENT_POLICIES;
   const policies = { api: api!, login: { ...login!, onStoreFailure: "deny" as const } };
   const node = await startNode(context, { policies, store: redis.url });
@@ -95,7 +95,7 @@ test("an outage", { skip: withoutRedis }, async (context) => {
 
   await context.test("afterwards, a new override replaces the block of the file", async (inner) => {
     const again = await startRedis({ port: redis.port });
-    inner.after(() => again.stop());
+    inner.onTestFinished(() => again.stop());
     await eventually(async () => {
       const { revision } = await node.overrides();
       await node.override({ key: "raised", unlimited: true, revision });
@@ -136,11 +136,11 @@ test("under the example policies, the remedy is a new file", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const configuration = { ...TEST_CONFIGURATION, store: redis.url };
   const ports = { logger: createLogLines(), servesExamples: true };
   const service = await startWithFrontends(configuration, undefined, ports);
-  context.after(() => service.drain());
+  context.onTestFinished(() => service.drain());
   await service.ready();
   await redis.stop();
   const url = `http://127.0.0.1:${service.addresses.admin.port}`;

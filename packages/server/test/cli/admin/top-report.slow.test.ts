@@ -1,8 +1,8 @@
 // `tidegate explain`, `top` and `nodes` answer who was denied, and why.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import type { Limit } from "tidegate";
+import { type TestContext, test } from "vitest";
 import { at, createClock, startRecording } from "../../../../control/test/history/support.ts";
 import { parseTime } from "../../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../../src/configuration.ts";
@@ -119,7 +119,7 @@ test("explain without a policy looks at all of them", async (context) => {
 
 test("commands print times in the time zone in which they read them, and leave keys alone", async (context) => {
   process.env.TZ = "America/St_Johns";
-  context.after(() => (process.env.TZ = "UTC"));
+  context.onTestFinished(() => (process.env.TZ = "UTC"));
   const { run, send, override, jump } = await start(context, YEARLY);
   await send(at("01:00"), 1, 13);
   await override({ key: "c", blocked: true, until: at("12:00") });

@@ -1,8 +1,8 @@
 // `tidegate check`: the request for each of its options, the output for each response, and the exit codes.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { MAX_UNITS } from "tidegate/internal/options";
+import { test } from "vitest";
 import { type Asked, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 import { runHere } from "../support.ts";

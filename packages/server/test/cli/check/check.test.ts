@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { type TestContext, test } from "node:test";
 import { freePort } from "tidegate-test-support/free-port";
+import { type TestContext, test } from "vitest";
 import { runHere } from "../support.ts";
 
 async function answering(t: TestContext, status: number, body: string): Promise<string> {
@@ -14,7 +14,7 @@ async function answering(t: TestContext, status: number, body: string): Promise<
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
   return `http://127.0.0.1:${(server.address() as { port: number }).port}`;
 }
 

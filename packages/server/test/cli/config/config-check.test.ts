@@ -1,10 +1,9 @@
 // `tidegate config check`, as CI calls it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { inDirectory, POLICIES } from "../../config/support.ts";
 import { execute, runHere } from "../support.ts";
 
@@ -113,7 +112,7 @@ test("--ping exits with 2 unless Redis can decide a check", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(redis.stop);
+  context.onTestFinished(redis.stop);
   await redis.client.call("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-@scripting");
   const text =
     "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
@@ -134,10 +133,11 @@ test("--ping exits with 2 unless Redis can decide a check", {
 });
 
 test("--ping fails for each node of a Cluster under redis://", {
-  skip: withoutRedis || onlyLong,
+  tags: "long",
+  skip: withoutRedis,
 }, async (context) => {
   const cluster = await startRedisCluster();
-  context.after(() => cluster.stop());
+  context.onTestFinished(() => cluster.stop());
   await inDirectory({ "a.yaml": POLICIES }, async (directory) => {
     for (const { url } of [cluster, ...cluster.nodes]) {
       const args = ["config", "check", "a.yaml", "--ping"];

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, describe, type TestContext, test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -23,11 +22,12 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, describe, type TestContext, test } from "vitest";
 import { Database, setMeta } from "../../../src/node/database/database.ts";
 import { POLICIES } from "../../config/support.ts";
 import { runHere } from "../support.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 const DAY_MS = 86_400_000;
 const credits = fixedWindow({ name: "credits", limit: 100_000, window: "36500d" });
@@ -56,7 +56,7 @@ async function setUp(t: TestContext, url: string, coordination = "central") {
     store: redisStore({ url }),
     telemetry: { onWarning() {} },
   });
-  t.after(() => Promise.all([inFiles.close(), inRedis.close()]));
+  t.onTestFinished(() => Promise.all([inFiles.close(), inRedis.close()]));
   await eventually(() => inRedis.ping());
   const directory = temporaryFolder("migrate");
   writeFileSync(
@@ -99,7 +99,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
   test("hybrid policies get their counts, and a warning about earlier blocks", async (t) => {
     const redis = await startRedis();
     const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url, "hybrid");
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     clock.agoMs = 0;
     await spend(inFiles, "ada", 7);
     // Memory counts this window as a log.
@@ -126,7 +126,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     test(`adds the counts of all algorithms to ${name}, once`, { skip }, async (t) => {
       const redis = await start();
       const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
-      t.after(() => redis.stop());
+      t.onTestFinished(() => redis.stop());
       const keys = ["both", "only in {files} é%", "long".repeat(100)];
       const chosen = { policy: "credits", key: "both", limits: [log] };
       const blocked = ["eve", "mallory"].map((key) => ({ policy: "credits", key }));
@@ -162,7 +162,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
   test("adds only the new units after a return to the files, and ignores an older copy", async (t) => {
     const redis = await startRedis();
     const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     for (const [units, agoMs] of [
       [20, 7 * DAY_MS],
       [7, 1_000],
@@ -184,7 +184,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
   test("adds up two folders with equal counts", async (t) => {
     const redis = await startRedis();
     const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     const request = { policy: "credits", key: "ada" };
     await inFiles.check({ ...request, cost: 40 });
     for (const port of [8080, 9090]) await save(port);
@@ -195,7 +195,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
   test("counts each unit once after an interruption, beside requests and a second command", async (t) => {
     const redis = await startRedis();
     const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
-    t.after(() => redis.stop());
+    t.onTestFinished(() => redis.stop());
     const requests = Array.from({ length: 200 }, (_, key) => ({
       policy: "credits",
       key: `${key}`,

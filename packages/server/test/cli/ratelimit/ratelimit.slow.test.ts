@@ -2,13 +2,12 @@
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { credentials } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { MAX_DETAILED } from "../../../src/cli/ratelimit/rule-metrics.ts";
 import { descriptor, requestOf, shouldRateLimit } from "../../frontends/envoy/support.ts";
 import { createGrpcClient } from "../../service-support.ts";
@@ -107,7 +106,7 @@ test("series have a bound, gRPC health has its name, and files are followed", as
   const { post, counts, addresses } = service;
   const send = async (entries: string) => (await post(requestOf(entries))).status;
   const grpc = createGrpcClient(addresses.grpc.port);
-  t.after(() => grpc.close());
+  t.onTestFinished(() => grpc.close());
 
   await t.test("callers' values make a bounded number of series", async () => {
     for (let start = 0; start < MAX_DETAILED + 200; start += 200) {
@@ -153,7 +152,7 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis({ args: ["--user", "ann", "on", ">p@ss:/", "~*", "&*", "+@all"] });
-  t.after(redis.stop);
+  t.onTestFinished(redis.stop);
   const variables = {
     REDIS_SOCKET_TYPE: "tcp",
     REDIS_URL: `127.0.0.1:${redis.port}`,
@@ -165,7 +164,7 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
     startRatelimit(t, RULES, { ...variables, REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: "true" }),
   ]);
   const grpc = createGrpcClient(service.addresses.grpc.port);
-  t.after(() => grpc.close());
+  t.onTestFinished(() => grpc.close());
   const ask = async (request: object) => (await shouldRateLimit(grpc.channel, request)).overallCode;
   await eventually(async () => assert.equal(await ask(requestOf("user=ann")), "OK"));
   assert.match((await redis.client.keys("*ann*")).join(), /^shop_/);
@@ -215,7 +214,7 @@ for (const [name, accepted] of [
 }
 
 test("SHADOW_MODE allows, and an unsupported variable is reported", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };
   const { post, counts, stderr } = await startRatelimit(t, RULES, variables);
@@ -226,7 +225,7 @@ test("SHADOW_MODE allows, and an unsupported variable is reported", {
   assert.match(stderr(), /USE_STATSD is not supported: set USE_PROMETHEUS=true/);
 });
 
-test("the probe can wait for the first limits of xDS", { skip: onlyLong }, async (t) => {
+test("the probe can wait for the first limits of xDS", { tags: "long" }, async (t) => {
   const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
   const waits = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
   const all = await Promise.all(
@@ -235,9 +234,9 @@ test("the probe can wait for the first limits of xDS", { skip: onlyLong }, async
   assert.deepEqual(await Promise.all(all.map(({ health }) => health())), [200, 200, 500]);
 });
 
-test("a Cluster and Sentinels keep the counts", { skip: onlyLong || withoutRedis }, async (t) => {
+test("a Cluster and Sentinels keep the counts", { tags: "long", skip: withoutRedis }, async (t) => {
   const [cluster, watched] = await Promise.all([startRedisCluster(), startWatched(60_000)]);
-  t.after(() => Promise.all([cluster.stop(), watched.stop()]));
+  t.onTestFinished(() => Promise.all([cluster.stop(), watched.stop()]));
   for (const variables of [
     {
       REDIS_TYPE: "cluster",

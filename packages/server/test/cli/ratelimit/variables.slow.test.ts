@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { parseRedisUrl } from "tidegate/internal/options";
+import { test } from "vitest";
 import { translateVariables, VARIABLES } from "../../../src/cli/ratelimit/variables.ts";
 import { valueAt } from "../../../src/config/settings.ts";
 import { runHere } from "../support.ts";

@@ -5,11 +5,10 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
 import { runHere } from "../support.ts";
 
 const POLICIES =
@@ -22,7 +21,7 @@ async function answering(t: TestContext, status: number, body: string): Promise<
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
   return (server.address() as { port: number }).port;
 }
 
@@ -32,7 +31,7 @@ function directoryWith(file: string): string {
   return directory;
 }
 
-test("a running service is ready, and a stopped one is not", { skip: onlyLong }, async () => {
+test("a running service is ready, and a stopped one is not", { tags: "long" }, async () => {
   const { httpPort, drain } = await startTidegate(POLICIES);
   const environment = { TIDEGATE_HTTP_PORT: String(httpPort) };
   const running = await runHere(["ready"], environment);

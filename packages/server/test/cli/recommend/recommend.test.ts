@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 

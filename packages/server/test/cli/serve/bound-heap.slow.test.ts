@@ -2,9 +2,8 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { test } from "node:test";
 import { promisify } from "node:util";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 
 const MODULE = new URL("../../../src/cli/serve/bound-heap.ts", import.meta.url).href;
 
@@ -29,7 +28,7 @@ async function youngMiB(nodeOptions: string): Promise<number> {
 }
 
 test("the young generation stays at 32 MiB, unless the user has set its size", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   assert.ok((await youngMiB("")) <= 32);
   assert.ok((await youngMiB("--max-semi-space-size=64")) > 32);

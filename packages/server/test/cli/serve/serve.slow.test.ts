@@ -5,11 +5,10 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, openSync } from "node:fs";
 import { connect, createServer } from "node:net";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { SOURCE_COMMAND, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
+import { type TestContext, test } from "vitest";
 import { inDirectory } from "../../config/support.ts";
 import { AS_TERMINAL, execute, type Outcome, type Running, runHere, start } from "../support.ts";
 
@@ -36,7 +35,7 @@ async function serve(
     nodeOptions: AS_TERMINAL,
     file,
   });
-  t.after(async () => {
+  t.onTestFinished(async () => {
     running.child.kill("SIGKILL");
     await running.ended;
   });
@@ -106,7 +105,8 @@ for (const [name, output] of [
   ["the pipe is closed", "pipe"],
 ] as const) {
   test(`a service keeps running if it cannot write its log: ${name}`, {
-    skip: onlyLong || (output === FULL && !existsSync(FULL)),
+    tags: "long",
+    skip: output === FULL && !existsSync(FULL),
   }, async (t) => {
     const port = await freePort();
     const target = output === "pipe" ? output : openSync(output, "w");
@@ -114,7 +114,7 @@ for (const [name, output] of [
       env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_STORE: "redis://127.0.0.1:1" },
       stdio: ["ignore", target, target],
     });
-    t.after(() => child.kill("SIGKILL"));
+    t.onTestFinished(() => child.kill("SIGKILL"));
     child.stdout?.destroy();
     child.stderr?.destroy();
     const url = `http://127.0.0.1:${port}`;
@@ -141,7 +141,7 @@ test("a command whose result cannot be written fails", { skip: !existsSync(FULL)
 });
 
 test("--peek takes nothing, and a real process has the same exit code", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const { url } = await serve(t);
   const args = ["check", "login", "a key/ü&x=1", "--url", url];
@@ -173,7 +173,7 @@ test("the command in the banner works", async (t) => {
 });
 
 test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     const { child, ended, banner } = await serve(t);
@@ -192,12 +192,12 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
 });
 
 test("a second signal exits with 1 at once, even with calls in flight", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const { child, ended, url, stderr } = await serve(t, { TIDEGATE_DRAIN_TIMEOUT: "1h" });
   const { hostname, port } = new URL(url);
   const socket = connect(Number(port), hostname);
-  t.after(() => socket.destroy());
+  t.onTestFinished(() => socket.destroy());
   socket.on("error", () => {});
   await once(socket, "connect");
   socket.write(
@@ -216,7 +216,7 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
   const server = createServer();
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.after(() => server.close());
+  t.onTestFinished(() => server.close());
   const { port } = server.address() as { port: number };
   const cases = [
     ["TIDEGATE_HTTP_PORT", "HTTP", "ports.http"],
@@ -272,7 +272,7 @@ function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
 }
 
 test("without a terminal, each line is JSON: also warnings, and the last error", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const hook =
     'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
@@ -292,7 +292,7 @@ test("without a terminal, each line is JSON: also warnings, and the last error",
 });
 
 test("without a terminal, a wrong file and a wrong host are JSON, at any log level", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
   await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import Fastify from "fastify";
 import { systemTimers } from "tidegate-control/base";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test, vi } from "vitest";
 import { withProgress } from "../../../src/cli/progress.ts";
 import { runHere } from "../support.ts";
 
@@ -183,7 +183,7 @@ test("wrong input gets a remedy", async () => {
 
 test("progress appears after two seconds, and only on a terminal", async (t) => {
   let nowMs = 0;
-  t.mock.method(systemTimers, "now", () => nowMs);
+  vi.spyOn(systemTimers, "now").mockImplementation(() => nowMs);
   for (const isTTY of [true, false]) {
     const texts: string[] = [];
     await withProgress({ isTTY, write: (text) => texts.push(text) }, (report) => {

@@ -3,10 +3,9 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import type { Report } from "tidegate-simulator";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { exitCode } from "../../../src/cli/simulate/simulate.ts";
 import { execute, runHere } from "../support.ts";
 
@@ -35,7 +34,7 @@ async function readReport(...args: string[]): Promise<Report> {
   );
 }
 
-test("prints a table and writes the page, equal in each run", { skip: onlyLong }, async () => {
+test("prints a table and writes the page, equal in each run", { tags: "long" }, async () => {
   const args = ["simulate", "two.yaml", "--html", "a.html"];
   const outcome = await execute(args, { directory });
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { ChangeLog, endOf } from "../../../../control/src/changes/change-log.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/frontends/admin/admin-routes.ts";

@@ -1,11 +1,11 @@
 // A change does what its author meant, also after the next deployment.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { calendarWindow, slidingWindow, tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import { run as runCommand } from "../../../src/cli/main.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
@@ -254,7 +254,7 @@ for (const hasRedis of [false, true])
   test(`overrides follow the only limit ${hasRedis ? "on Redis" : "in memory"}`, {
     skip: hasRedis && withoutRedis,
   }, async (t) => {
-    t.after(extendTimeouts());
+    t.onTestFinished(extendTimeouts());
     const redis = hasRedis ? await startRedis() : undefined;
     const settings = (change = {}) => ({
       store: redis?.url ?? "memory",
@@ -267,7 +267,7 @@ for (const hasRedis of [false, true])
       },
     });
     const node = await setUp(t, settings());
-    t.after(() => redis?.stop());
+    t.onTestFinished(() => redis?.stop());
     await node.override({ key: "ada", limits: slow(50) });
     await node.batch({ set: [{ key: "vip-*", limits: slow(60) }] });
     let used = 0;

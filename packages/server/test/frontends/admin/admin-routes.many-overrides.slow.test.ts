@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { runAdmin } from "../../../src/cli/admin/admin.ts";
 import type { Context } from "../../../src/cli/context.ts";
 import { createConfiguration, loadConfiguration } from "../../../src/configuration.ts";
@@ -176,7 +176,7 @@ test("a node that joins gets all overrides, and a change keeps the credit of oth
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const own = {
     coordination: "hybrid",
     timeout: "1s",

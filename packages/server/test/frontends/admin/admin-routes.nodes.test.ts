@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { after, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, type TestContext, test } from "vitest";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { WRITE_BACK_MS } from "../../../../control/src/changes/shared-log.ts";
 import { TIMEOUT_MS } from "../../../../tidegate/src/coordination/gossip/http/peer-link.ts";
@@ -15,7 +15,7 @@ import { gossipOf } from "../../node/peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { startNode } from "./support.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 type Node = Awaited<ReturnType<typeof startNode>>;
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
@@ -31,7 +31,7 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
   const directory = temporaryFolder("admin");
   const redis =
     kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
-  context.after(() => redis?.stop());
+  context.onTestFinished(() => redis?.stop());
   return async () => {
     const nodes: Node[] = [];
     for (const [index, gossip] of (await gossipOf(3)).entries()) {
@@ -185,7 +185,7 @@ test("while Redis is down, changes stay and new ones are rejected; an empty Redi
     ),
   );
   const empty = await startRedis({ port: redis.port });
-  context.after(() => empty.stop());
+  context.onTestFinished(() => empty.stop());
   await eventually(async () =>
     assert.match((await empty.client.zrange("tidegate:{admin}:log", "0", "-1")).join(), /blocked/),
   );
@@ -197,7 +197,7 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const keys = ["tidegate:{admin}:log", "tidegate:{admin}:head"];
   for (const key of keys) {
     const node = await startNode(context, { policies, store: redis.url });
@@ -216,7 +216,7 @@ test("a new node that finds a damaged change is not ready without it", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const old = await startNode(context, { policies, store: redis.url });
   await old.override({ key: "a", blocked: true });
   const log = "tidegate:{admin}:log";

@@ -1,8 +1,8 @@
 // A key's plan beside its block or its other limits.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { api, keysOf, onPlan, start } from "./many-support.ts";
 import { bucket } from "./support.ts";
 

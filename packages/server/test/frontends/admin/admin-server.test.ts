@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { test } from "vitest";
 import {
   createHttpClient,
   createManualStore,

@@ -1,8 +1,8 @@
 // The static files. The pages are tested in a browser, in test/outside.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { assertServesDashboard } from "tidegate-test-support/dashboard-files";
+import { test } from "vitest";
 import { createHttpClient, startTestService } from "../../service-support.ts";
 
 test("the admin port serves the files of the dashboard, and no others", async (context) => {

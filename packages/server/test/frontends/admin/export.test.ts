@@ -1,7 +1,7 @@
 // An export that is pasted into the file must not cut a policy off from its source.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { loadConfiguration } from "../../../src/configuration.ts";
 import { accepted, inDirectory, POLICIES } from "../../config/support.ts";
 import { bucket, startNode } from "./support.ts";

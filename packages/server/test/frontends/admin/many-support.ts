@@ -1,6 +1,6 @@
 // A service with plans, for the tests of many overrides.
 
-import type { TestContext } from "node:test";
+import type { TestContext } from "vitest";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { createManualTimers } from "../../service-support.ts";
 import { bucket, startNode } from "./support.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createHybridNodes } from "../../../../tidegate/test/coordination/hybrid/hybrid-nodes.ts";
 import { settled } from "../../../../tidegate/test/support/manual-timer.ts";
 import {

@@ -2,7 +2,7 @@
 // test/outside/proxies/envoy-budgets.test.ts has a real Envoy.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { createHttpClient } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";

@@ -1,7 +1,7 @@
 // The cases of docs/gateways.md, with a gRPC client in the place of the gateway.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { adminOf } from "../admin/support.ts";
 import { descriptor, serveFiles } from "./support.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 import { createHttpClient } from "../../service-support.ts";
 import { serveFiles } from "./support.ts";
 
@@ -19,7 +19,7 @@ policies: { users: ${POLICY}, teams: ${POLICY} }
 envoy: { domains: { edge: { descriptors: [{ key: user, policy: users }, { key: team, policy: teams }] } } }
 `;
   const { ask, service } = await serveFiles(context, { "tidegate.yaml": yaml });
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const admin = createHttpClient(service.addresses.admin.port);
   await eventually(async () => {
     assert.match(await ask("user=ann", "team=a"), /^OK \d+, OK \d+$/);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { fc } from "tidegate-test-support/fast-check";
 import { freePort } from "tidegate-test-support/free-port";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import { buildDescriptorKey, toBytes } from "../../../src/frontends/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/frontends/envoy/rule-tree.ts";
@@ -95,7 +95,7 @@ const SHARED = {
 for (const [name, settings] of Object.entries(SHARED)) {
   const skip = settings.includes("REDIS") && withoutRedis;
   test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
-    context.after(extendTimeouts());
+    context.onTestFinished(extendTimeouts());
     const redis = settings.includes("REDIS") ? await startRedis() : undefined;
     const failure = settings.includes("store") ? ", timeout: 1s, onStoreFailure: local" : "";
     const yaml = `
@@ -103,7 +103,7 @@ policies: { user: { ${limits(10_000)}${failure} } }
 envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
 ${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
     const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
-    context.after(() => redis?.stop());
+    context.onTestFinished(() => redis?.stop());
     for (let user = 0; user < 20; user += 1) {
       await ask(costing(`user=${user}`, 9_000));
       await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);
@@ -183,7 +183,7 @@ test("256 descriptors are decided as one, and a request with more is denied", as
 });
 
 test("a message that is too large is denied, because Envoy would allow after an error", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const { ask, log } = await serve(context);
   assert.equal(await ask(...Array(80).fill(`user=${"x".repeat(58_000)}`)), "OVER_LIMIT");

@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
 import { formatProblem } from "tidegate-schema";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import type { TestContext } from "vitest";
 import { loadConfiguration } from "../../../src/configuration.ts";
 import { protobuf, startTestService } from "../../service-support.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import { type TestContext, test } from "node:test";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import { forwardAuthFrontend } from "../../../src/frontends/forward-auth/forward-auth-frontend.ts";

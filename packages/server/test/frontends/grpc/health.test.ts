@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import {
   Client,
@@ -9,6 +8,7 @@ import {
   status,
 } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { type TestContext, test } from "vitest";
 import {
   createManualStore,
   createManualTimers,
@@ -30,7 +30,7 @@ function connect(context: TestContext, port: number): HealthClient {
   const loaded = loadPackageDefinition(definition) as any;
   const Health: ServiceClientConstructor = loaded.grpc.health.v1.Health;
   const client = new Health(`127.0.0.1:${port}`, credentials.createInsecure());
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   return {
     check(service) {
       return new Promise((resolve, reject) => {
@@ -89,7 +89,7 @@ test("an unreadable message is a client error and is not logged", async (context
     `127.0.0.1:${service.addresses.grpc.port}`,
     credentials.createInsecure(),
   );
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   const same = (bytes: Buffer) => bytes;
   const before = log.lines.length;
   for (const method of ["Check", "List", "Watch"]) {

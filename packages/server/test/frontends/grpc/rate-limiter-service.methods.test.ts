@@ -1,10 +1,10 @@
 // Each gRPC method calls the limiter, and converts its result. The limiter is a fake.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
 import { requestError } from "tidegate/internal/options";
+import { test } from "vitest";
 import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { slidingWindow, TidegateError } from "tidegate";
+import { test } from "vitest";
 import {
   createManualStore,
   PATIENT_POLICIES,

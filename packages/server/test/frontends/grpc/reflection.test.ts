@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { credentials, loadPackageDefinition, type ServiceClientConstructor } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { type TestContext, test } from "vitest";
 import { startTestService } from "../../service-support.ts";
 
 const require = createRequire(import.meta.url);
@@ -36,7 +36,7 @@ function connect(context: TestContext, port: number, version: "v1" | "v1alpha") 
   const loaded = loadPackageDefinition(loadSync(file, { keepCase: true, defaults: false })) as any;
   const Client: ServiceClientConstructor = loaded.grpc.reflection[version].ServerReflection;
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   return (requests: readonly object[]): Promise<Reflection[]> => {
     return new Promise((resolve, reject) => {
       const answers: Reflection[] = [];

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { test } from "node:test";
 import { InMemory } from "tidegate/internal";
 import { asLocal } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { API, connect, JOB, serve, socketPath } from "../../../../client/test/support.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";

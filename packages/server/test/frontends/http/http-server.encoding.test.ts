@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { startTestService } from "../../service-support.ts";
 
 test("a compressed body or another charset is a 415", async (context) => {

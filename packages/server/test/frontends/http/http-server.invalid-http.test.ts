@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { createManualTimers, startTestService, until } from "../../service-support.ts";
 
 test("invalid HTTP gets a problem, and the connection is closed", async (context) => {
@@ -31,7 +31,7 @@ test("a connection is closed after an invalid request, even if its client keeps 
     host: "127.0.0.1",
     allowHalfOpen: true,
   });
-  context.after(() => socket.destroy());
+  context.onTestFinished(() => socket.destroy());
   let ended = false;
   let error: Error | undefined;
   socket.on("data", () => undefined);
@@ -62,7 +62,7 @@ test("a stop closes connections without a whole request after 200 ms", async (co
   let closed = 0;
   for (const text of begun) {
     const socket = connect(service.addresses.http.port, "127.0.0.1", () => socket.write(text));
-    context.after(() => socket.destroy());
+    context.onTestFinished(() => socket.destroy());
     await once(socket, "connect");
     socket.resume().on("error", () => undefined);
     socket.on("close", () => {
@@ -86,7 +86,7 @@ test("a connection with too many requests at once is closed, on both HTTP ports"
       [100, 0],
     ] as const) {
       const socket = connect(port, "127.0.0.1", () => socket.write(request.repeat(requests)));
-      context.after(() => socket.destroy());
+      context.onTestFinished(() => socket.destroy());
       let text = "";
       socket.on("data", (chunk) => {
         text += chunk;

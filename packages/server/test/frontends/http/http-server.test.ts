@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { TidegateError, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import {
   createManualStore,
   PATIENT_POLICIES,

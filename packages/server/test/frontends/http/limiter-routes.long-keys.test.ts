@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { startTestService } from "../../service-support.ts";
 
 test("the headers of a long key have the limits of its override", async (context) => {

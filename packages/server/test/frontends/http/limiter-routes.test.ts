@@ -1,8 +1,8 @@
 // Each HTTP route calls the limiter, and converts its result. The limiter is a fake.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { denialProblem, TidegateError } from "tidegate";
+import { test } from "vitest";
 import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { MAX_LIST_REQUESTS } from "tidegate/internal/options";
+import { test } from "vitest";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
 import { ALL_PERMISSIONS, startFrontends } from "../../frontend-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
+import { test, vi } from "vitest";
 import { CommandReader, ProtocolError } from "../../../src/frontends/resp/command-reader.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 
@@ -55,10 +55,10 @@ for (const input of [
 }
 
 test("the parts of a command are decoded once, however slowly its end arrives", (context) => {
-  const decode = context.mock.method(String, "fromCharCode");
+  const decode = vi.spyOn(String, "fromCharCode");
   const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
   assert.equal(read(bytes, 1).length, 1);
-  assert.equal(decode.mock.callCount(), 1);
+  assert.equal(decode.mock.calls.length, 1);
 });
 
 test("the size of a command counts over all of its packets", () => {

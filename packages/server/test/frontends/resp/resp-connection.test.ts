@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
-import { after, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
-import { onlyLong } from "tidegate-test-support/size";
+import { afterAll, test } from "vitest";
 import {
   createManualStore,
   createManualTimers,
@@ -13,7 +12,7 @@ import {
 } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 test("replies keep their order, and another command waits for those before it", async (context) => {
   const store = createManualStore();
@@ -30,7 +29,7 @@ test("replies keep their order, and another command waits for those before it", 
 });
 
 test("long pipelines wait for the store, and are not shed as overload", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const store = createManualStore();
   const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
-import { test } from "node:test";
 import { manualClock } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import { accepted, POLICIES as FILE, load, rejected } from "../../config/support.ts";
 import { createHttpClient } from "../../service-support.ts";

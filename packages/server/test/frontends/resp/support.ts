@@ -2,8 +2,8 @@
 
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import type { TestContext } from "node:test";
 import { Redis, type RedisOptions } from "ioredis";
+import type { TestContext } from "vitest";
 import type { Configuration } from "../../../src/configuration.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 import type { ServicePorts } from "../../../src/service.ts";

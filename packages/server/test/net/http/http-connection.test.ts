@@ -1,8 +1,8 @@
 // An HTTP connection obeys the rules of every port: the budget, permissions, timeouts, back-pressure and draining.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
+import { type TestContext, test } from "vitest";
 import type { FrontendContext } from "../../../src/frontends/frontend.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import type { Tracing } from "../../../src/telemetry/tracing.ts";

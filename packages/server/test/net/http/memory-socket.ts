@@ -1,7 +1,7 @@
 // The HTTP port without a network: sockets in memory, over a fake limiter.
 
 import { Duplex } from "node:stream";
-import type { TestContext } from "node:test";
+import type { TestContext } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
 import { createForwardAuthRoute } from "../../../src/frontends/forward-auth/forward-auth-route.ts";
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { gzipSync } from "node:zlib";
+import { test } from "vitest";
 import { ERROR, FLAG, FRAME, SETTING } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";

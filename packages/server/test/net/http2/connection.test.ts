@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { type TestContext, test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
+import { type TestContext, test } from "vitest";
 import { FLAG, FRAME } from "../../../src/net/http2/frames.ts";
 import type { Method } from "../../../src/net/http2/method.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";
@@ -29,7 +29,7 @@ test("grpc-js calls the server over TLS", async (context) => {
   const client = new Client(`127.0.0.1:${port}`, trusted, {
     "grpc.ssl_target_name_override": "localhost",
   });
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   const answer = await new Promise((resolve, reject) => {
     client.makeUnaryRequest("/test/Echo", same, same, Buffer.from("hi"), (error, value) => {
       if (error) reject(error);

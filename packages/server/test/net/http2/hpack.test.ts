@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { HeaderDecoder, literal } from "../../../src/net/http2/hpack.ts";
 
 const decodeAll = (blocks: readonly string[], maxBytes = 10_000) => {

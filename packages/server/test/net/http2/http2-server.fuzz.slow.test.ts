@@ -1,10 +1,10 @@
 // Mutated frames from a seed. RPC_FUZZ_FRAMES sets the number of frames.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { FRAME } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";

@@ -3,10 +3,9 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { test } from "node:test";
 import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { FRAME } from "../../../src/net/http2/frames.ts";
 import { connectRaw, data, frame, head, startTestServer } from "./raw-client.ts";
 
@@ -20,7 +19,7 @@ function oldBytes(): number {
 }
 
 test("the calls of an old connection leave no garbage in the old generation", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const server = await startTestServer(context);
   const { socket } = await connectRaw(context, server.port);

@@ -1,8 +1,8 @@
 // Clients that do harm. The server keeps its memory bounded, and serves the others.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { MAX_CONNECTION_BYTES } from "../../../src/net/connection.ts";
 import { ERROR, FRAME, MAX_FRAME, SETTING } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";

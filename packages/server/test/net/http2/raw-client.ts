@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import type { TestContext } from "node:test";
+import type { TestContext } from "vitest";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../../src/net/http2/frames.ts";
@@ -71,7 +71,7 @@ export async function startTestServer(
     ],
   ]);
   const budget = new ConnectionBudget(options.timers ?? systemTimers);
-  context.after(budget.stop);
+  context.onTestFinished(budget.stop);
   const server = await startHttp2Server(
     {
       budget,
@@ -84,7 +84,7 @@ export async function startTestServer(
     },
     { name: "a test", setting: "port", host: "127.0.0.1", port: 0 },
   );
-  context.after(() => server.drain(0));
+  context.onTestFinished(() => server.drain(0));
   return Object.assign(state, server, server.address);
 }
 
@@ -110,7 +110,7 @@ export async function connectRaw(
   settings: readonly (readonly [number, number])[] = [],
 ): Promise<RawClient> {
   const socket = connect(port, "127.0.0.1");
-  context.after(() => socket.destroy());
+  context.onTestFinished(() => socket.destroy());
   const frames: Frame[] = [];
   const client = {
     socket,

@@ -1,11 +1,11 @@
 // Trap 47: a node finds keys right already, because Redis has lost a change that only another node has.
 
 import assert from "node:assert/strict";
-import { describe, type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { describe, type TestContext, test } from "vitest";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { api, keysOf, onPlan } from "../../frontends/admin/many-support.ts";
@@ -18,7 +18,7 @@ const KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
 /** Starts nodes that poll Redis only in settle(). */
 async function start(context: TestContext, aheadMs = [0, 0]) {
   const redis = await startRedis();
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const { policies } = await createConfiguration({ policies: { api } });
   let [isPolling, ticks] = [false, 0];
   const timersOf = (ms: number): Timers => ({
@@ -66,7 +66,7 @@ async function start(context: TestContext, aheadMs = [0, 0]) {
 
 const all = (plan: string, keys: string[]) => Object.fromEntries(keys.map((key) => [key, plan]));
 
-describe("trap 47: the later batch wins", { skip: withoutRedis, concurrency: true }, () => {
+describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true }, () => {
   for (const loss of ["all its data", "only the last write"]) {
     test(`if Redis loses ${loss}`, async (context) => {
       const { send, snapshot, flush, settle } = await start(context);

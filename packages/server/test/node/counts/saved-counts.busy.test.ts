@@ -1,9 +1,8 @@
 // Saves keep up with the changes while the event loop or the disk is slow.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test, vi } from "vitest";
 import { nextTick } from "../../../../control/src/base/timers.ts";
 import { timersWithTicksOf } from "../../long-ticks.ts";
 import { open } from "./support.ts";
@@ -12,20 +11,20 @@ import { open } from "./support.ts";
 async function pagesOfWrites(t: TestContext, { tickMs = 0, diskMs = 0 }): Promise<number[]> {
   const timers = timersWithTicksOf(tickMs);
   const { counts, database, take, close } = await open(temporaryFolder("admin"), "", timers);
-  t.after(close);
+  t.onTestFinished(close);
   await counts.save();
   for (let key = 0; key < 60_000; key += 1) take(`${key}`);
   timers.nowMs += 500;
   const pages = [0];
   const changes = counts.store.changes.bind(counts.store);
-  t.mock.method(counts.store, "changes", function* () {
+  vi.spyOn(counts.store, "changes").mockImplementation(function* () {
     for (const page of changes()) {
       timers.nowMs += 1;
       pages.push(pages.pop()! + 1);
       yield page;
     }
   });
-  t.mock.method(database, "write", async () => {
+  vi.spyOn(database, "write").mockImplementation(async () => {
     pages.push(0);
     await nextTick(timers).then(() => nextTick(timers));
     timers.nowMs += diskMs;
@@ -34,7 +33,7 @@ async function pagesOfWrites(t: TestContext, { tickMs = 0, diskMs = 0 }): Promis
   return pages.filter((count) => count > 0);
 }
 
-test("under overload, the changes are saved in one tick", { skip: onlyLong }, async (t) => {
+test("under overload, the changes are saved in one tick", { tags: "long" }, async (t) => {
   assert.deepEqual(await pagesOfWrites(t, { tickMs: 200 }), [60]);
 });
 

@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { start } from "../../cli/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { query } from "./support.ts";
@@ -45,7 +44,7 @@ async function serve(
     child.kill(signal);
     return ended;
   };
-  context.after(() => stop("SIGKILL"));
+  context.onTestFinished(() => stop("SIGKILL"));
   await eventually(() => assert.match(stdout(), /Ctrl-C/, stderr()));
   const http = createHttpClient(Number(/HTTP +http:.*:(\d+)/.exec(stdout())![1]));
   const call = async (name: string, body: object) =>
@@ -116,13 +115,13 @@ test("services in one directory find their own counts, blocks and history again"
 });
 
 test("a second service takes over the one database, or refuses to start", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
   const open = () => serve(t, directory, policies(1_000));
   let running = await open();
   const second = start(["serve"], { directory });
-  t.after(() => second.child.kill());
+  t.onTestFinished(() => second.child.kill());
   assert.equal((await second.ended).code, 1);
   assert.match(second.stderr(), /another service is running .* Stop it before/);
   for (const key of "ab") {
@@ -152,7 +151,7 @@ test("gossiping services with one port and one directory, as in containers, lose
 });
 
 test("data.counts: false removes earlier keys from the disk, and keeps the blocks", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.data", FILE);
@@ -185,7 +184,7 @@ test("a start reports a directory that is not writable, and files of an earlier 
 });
 
 test("data.counts switches the files off, and data.directory moves them", {
-  skip: onlyLong,
+  tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
   for (const [counts, left] of [
@@ -203,7 +202,7 @@ test("data.counts switches the files off, and data.directory moves them", {
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
 
-test("a node with gossip saves its local and its shared counts", { skip: onlyLong }, async (t) => {
+test("a node with gossip saves its local and its shared counts", { tags: "long" }, async (t) => {
   const directory = temporaryFolder("admin");
   const port = await freePort();
   const yaml = `${policies(1_000)}  shared:

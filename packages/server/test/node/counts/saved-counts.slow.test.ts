@@ -17,8 +17,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test, vi } from "vitest";
 import { sleep, systemTimers } from "../../../../control/src/base/timers.ts";
 import { Database, type Statement } from "../../../src/node/database/database.ts";
 import { open, query, withThreeKeys } from "./support.ts";
@@ -158,7 +158,7 @@ test("a crash after any write keeps the saved counts, also during a snapshot", a
     let nowMs = 0;
     const node = await open(directory, "", { ...systemTimers, now: () => (nowMs += 4) });
     const write = node.database.write.bind(node.database);
-    t.mock.method(node.database, "write", async (...statements: Statement[]) => {
+    vi.spyOn(node.database, "write").mockImplementation(async (...statements: Statement[]) => {
       await write(...statements);
       if (saved > 0 && statements.length > 0) crashes.push([crashOf(directory), saved]);
     });

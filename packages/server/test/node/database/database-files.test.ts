@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { test } from "node:test";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { lockFree, lockLatest } from "../../../src/node/database/database-files.ts";
 import { pathOf } from "../../../src/node/database/database-paths.ts";
 

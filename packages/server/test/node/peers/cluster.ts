@@ -1,9 +1,9 @@
 // Service processes that gossip on the loopback, and that a test starts, kills, freezes and queries like an operator.
 
 import assert from "node:assert/strict";
-import type { TestContext } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import type { TestContext } from "vitest";
 import type { GossipReadiness, PeerReadiness } from "../../../src/node/resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";
@@ -147,7 +147,7 @@ export class ClusterNode {
  * @param text the file of all of them, without `peers.members`.
  */
 export async function withCluster(
-  context: Pick<TestContext, "after">,
+  context: Pick<TestContext, "onTestFinished">,
   text: string,
   work: (nodes: readonly ClusterNode[], add: AddNode) => Promise<void>,
 ): Promise<void> {
@@ -167,7 +167,7 @@ export async function withCluster(
       nodes.push(node);
       return node;
     };
-    context.after(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
+    context.onTestFinished(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
     const three = [add(), add(), add()];
     for (const node of three) await node.waitForReachable(3);
     await work(three, add);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
 

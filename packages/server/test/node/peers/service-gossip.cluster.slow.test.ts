@@ -2,10 +2,9 @@
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyLong, onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { test } from "vitest";
 import { query } from "../counts/support.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
@@ -90,7 +89,7 @@ test("three services share one count and report their peers", async (context) =>
 });
 
 test("a killed node is logged once, and receives the counts after its restart", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
@@ -119,7 +118,7 @@ test("a killed node is logged once, and receives the counts after its restart", 
 });
 
 test("nodes that are all killed get their counts back from their files, once", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (context) => {
   const directory = temporaryFolder("admin");
   await withCluster(context, `${FILE}data: { directory: ${directory} }`, async (nodes) => {
@@ -166,7 +165,7 @@ test("a stopping node sends its remaining counts and leaves", async (context) =>
 });
 
 test("a frozen node is unreachable; each side uses the whole limit or its share, by policy", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
@@ -191,7 +190,7 @@ test("a frozen node is unreachable; each side uses the whole limit or its share,
 });
 
 test("messages with another secret are rejected, counted and logged", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   await withCluster(context, FILE, async ([first, ...nodes]) => {
     const stranger = first!;

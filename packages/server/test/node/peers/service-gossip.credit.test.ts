@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { accepted, load, problemsOf } from "../../config/support.ts";
 import { startNode } from "../../frontends/admin/support.ts";
 import { gossipOf } from "./support.ts";

@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { freeAddresses } from "tidegate-test-support/gossip-node";
-import { onlyLong, onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { inDirectory } from "../../config/support.ts";
 import { ClusterNode, withCluster } from "./cluster.ts";
 
@@ -59,7 +58,7 @@ test("a node of staging at a dead node's address does not merge the clusters", a
 });
 
 test("a new node waits until a member lists it, and a rolling change of the list loses no count", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];
@@ -88,13 +87,14 @@ test("a new node waits until a member lists it, and a rolling change of the list
 });
 
 test("nodes that a DNS name gets later are ready only with the counts, and outlast the first one", {
-  skip: onlyLong || process.platform !== "linux",
+  tags: "long",
+  skip: process.platform !== "linux",
 }, async (context) => {
   const files = { "tidegate.yaml": FILE, hosts: "127.0.0.2" };
   await inDirectory(files, async (directory) => {
     const port = await freePort();
     const nodes: ClusterNode[] = [];
-    context.after(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
+    context.onTestFinished(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
     for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
       const ports = [await freePort(), await freePort(), await freePort(), port];
       const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {

@@ -1,9 +1,8 @@
 // Three real services change their secret, as docs/gossip.md describes it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { SECRET as OLD, withCluster } from "./cluster.ts";
 
 const NEW = "the next secret of this cluster";
@@ -17,7 +16,7 @@ policies: { api: ${POLICY}, step0: ${POLICY}, step1: ${POLICY}, step2: ${POLICY}
 `;
 
 test("services share counts and blocks throughout a rolling change of the secret", {
-  skip: onlyRelease,
+  tags: "release",
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     let used = 0;

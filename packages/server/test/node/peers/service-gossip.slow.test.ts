@@ -1,7 +1,6 @@
 // A service that gossips, in this process: its readiness, its addresses and its log.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { fixedWindow, type PolicyOptions, TidegateError } from "tidegate";
 import type { PeerChange } from "tidegate/internal";
@@ -9,7 +8,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { startNode, tlsFixture } from "tidegate-test-support/gossip-node";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
 import type { GossipReadiness } from "../../../src/node/resources.ts";
 import {
@@ -47,11 +46,11 @@ function isServing(port: number): Promise<boolean> {
 }
 
 test("a service waits for a frozen peer, and is then ready over HTTP and gRPC with a warning", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const silent = await startNode(context);
   const proxy = await startFaultProxy({ target: silent.transport.port });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
   const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
   const { http, service, log } = await startTestService(context, settings);
@@ -90,7 +89,7 @@ test("a service can stop before it has joined, and a failed start closes everyth
 });
 
 test("a service joins and is ready even if the store of other policies is unreachable", {
-  skip: onlyLong,
+  tags: "long",
 }, async (context) => {
   const store = createManualStore();
   store.pingAnswer = async () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { CircuitState } from "tidegate";
+import { test } from "vitest";
 import { StoreCircuits } from "../../../../control/src/traffic/store-circuits.ts";
 import { createCircuitLog } from "../../../src/node/store/circuit-log.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";

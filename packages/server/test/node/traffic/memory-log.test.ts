@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";
 import { createMemoryLog } from "../../../src/node/traffic/memory-log.ts";
 import { createLogLines } from "../../service-support.ts";

@@ -2,11 +2,11 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CircuitState, createLimiter, fixedWindow, type Warning } from "tidegate";
 import type { GossipStatus, InternalTelemetry } from "tidegate/internal";
 import { REMAINING_BOUNDS, SOURCES } from "tidegate/internal/options";
 import { type OpenTelemetryMeter, openTelemetry } from "tidegate/opentelemetry";
+import { test, vi } from "vitest";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { GossipCounts } from "../../../../control/src/traffic/gossip-counts.ts";
 import { collectPolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
@@ -179,9 +179,9 @@ test("each warning arrives once, and names Redis or the address of the service",
 });
 
 test("warnings go to the process by default", (t) => {
-  const emitWarning = t.mock.method(process, "emitWarning", () => undefined);
+  const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   openTelemetry({ meter: watch().meter }).onCircuitChange!(change("", "open"));
-  assert.match(String(emitWarning.mock.calls[0]?.arguments[0]), /Limits are not enforced/);
+  assert.match(String(emitWarning.mock.calls[0]?.[0]), /Limits are not enforced/);
 });
 
 test("wrong options are rejected by name", () => {

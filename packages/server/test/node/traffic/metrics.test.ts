@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { SOURCES } from "tidegate/internal/options";
+import { test } from "vitest";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import type { PolicyFacts } from "../../../../control/src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../../../control/src/traffic/service-telemetry.ts";

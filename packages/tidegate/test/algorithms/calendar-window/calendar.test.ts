@@ -2,9 +2,9 @@
 // another program (Python's zoneinfo). Then properties of every zone and instant, compared with the offsets of Intl.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -252,7 +252,7 @@ function isFirstDay(period: CalendarPeriod, startsOn: CalendarStart | undefined,
 }
 
 test("a window starts when the wall clock first shows 00:00 of its first date, or skips it", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   await everywhere((period, zone, nowUs, startsOn) => {
     for (const startUs of createCalendar(period, zone, startsOn).boundariesAround(nowUs)) {

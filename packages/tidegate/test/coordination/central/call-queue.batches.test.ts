@@ -2,11 +2,11 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
 import { onlyLong, sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { unavailable } from "../../../src/errors.ts";
 import { heapUsed, settledHeapUsed, withHeapLimit } from "../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
@@ -188,7 +188,7 @@ test("in a Cluster, denied lists return their units before further checks are se
 
 for (const name of ["checks", "lists with a new key each", "reservations"]) {
   test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const { limiter, events, seen, stopPacing } = createPacedLimiter();
     const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });

@@ -2,11 +2,11 @@
 // in a millisecond of virtual time.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { FLOOD_LIMIT } from "tidegate-test-support/flood";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
 
 const RUN_MS = 400;
@@ -90,7 +90,7 @@ async function assertPromises(mix: Mix): Promise<void> {
 }
 
 test("any mix of a batch, floods, a busy customer and a stall keeps the promises", {
-  skip: onlyLong,
+  tags: "long",
 }, () => {
   const maybe = <Value>(value: fc.Arbitrary<Value>) =>
     fc.option(value, { nil: undefined, freq: 3 });

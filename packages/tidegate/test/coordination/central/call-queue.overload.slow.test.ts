@@ -2,11 +2,10 @@
 // These limiters answer within their timeout, as that of the service does.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, type Decision, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createWarningTelemetry } from "../../../src/runtime/warnings.ts";
 import { settled } from "../../support/manual-timer.ts";
@@ -20,9 +19,10 @@ for (const coordination of ["central", "hybrid"] as const) {
   for (const onStoreFailure of ANSWERS) {
     for (const [name, call] of Object.entries(CALLS)) {
       test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
-        skip:
-          (onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")) &&
-          onlyLong,
+        tags:
+          onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")
+            ? "long"
+            : [],
       }, async () => {
         const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
         const ask = async (keys: readonly string[]) => {
@@ -39,7 +39,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   }
 
   test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const { check, advanceMs, events } = createPaced({ coordination });
     const answers: Promise<Decision>[] = [];

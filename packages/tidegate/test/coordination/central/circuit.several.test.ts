@@ -1,9 +1,9 @@
 // The circuits of a store: one for each node and timeout, independent of each other and limited in number.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type CircuitChange, fixedWindow } from "tidegate";
 import type { Scheduler } from "tidegate/internal";
+import { test } from "vitest";
 import { Circuits } from "../../../src/coordination/central/circuits.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";

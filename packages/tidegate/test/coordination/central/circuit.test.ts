@@ -1,8 +1,8 @@
 // The circuit breaker: when it opens, probes and closes, and which calls it ignores.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { memoryStore } from "tidegate";
+import { test } from "vitest";
 import { Circuit } from "../../../src/coordination/central/circuit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";

@@ -2,7 +2,7 @@
 // settle, or that throw, must not end the probing.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { Circuits } from "../../../src/coordination/central/circuits.ts";
 import { tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";

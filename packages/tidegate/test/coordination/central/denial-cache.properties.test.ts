@@ -1,10 +1,10 @@
 // The denial cache beside a naive model, which keeps every denial and drop and goes through all of them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { DenialCache } from "../../../src/coordination/central/denial-cache.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { denialOf } from "../../support/decisions.ts";

@@ -1,8 +1,8 @@
 // The denial cache: which requests a cached denial answers, for how long, and when it is dropped.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type PolicyOptions } from "tidegate";
+import { test } from "vitest";
 import { DenialCache } from "../../../src/coordination/central/denial-cache.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { allowedDecisionOf, denialOf } from "../../support/decisions.ts";

@@ -1,8 +1,8 @@
 // A degraded answer shows as one, even if it is a part of another, and its reason is logged.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { denialProblem } from "../../../src/middleware/core/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 

@@ -1,7 +1,6 @@
 // Costs above the share of a node, under every algorithm: 10,000 units a minute on 8 nodes are a share of 1,250.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -12,6 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createGuardedLimiter } from "./guarded-limiter.ts";
 
 const MINUTE_MS = 60_000;

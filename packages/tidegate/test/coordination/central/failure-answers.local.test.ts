@@ -1,9 +1,9 @@
 // onStoreFailure "local": the whole limit on each node, with refunds, resets and blocks.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import { resetInStore } from "tidegate/internal/service";
+import { test } from "vitest";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const ada = { policy: "api", key: "ada" };

@@ -2,11 +2,11 @@
 // most the limit, plus one unit for each node. Units that the store allows come on top.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type Limit } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { ALGORITHMS, limitArbitraries } from "../../support/any-limit.ts";

@@ -1,7 +1,6 @@
 // Decisions of the failure policies allow, deny and share, for each kind of call.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   type Decision,
@@ -13,6 +12,7 @@ import {
 import { InMemory } from "tidegate/internal";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { test } from "vitest";
 import { FailureAnswers } from "../../../src/coordination/central/failure-answers.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import type { OnStoreFailure } from "../../../src/policy/policy-options.ts";

@@ -1,7 +1,7 @@
 // A store that answers after the timeout looks as if it were down. The warning names the cause and the remedy.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-limiter.ts";
 
 // Has more units than the tests take, since denials are cached.

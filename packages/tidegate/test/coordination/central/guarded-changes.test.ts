@@ -1,9 +1,9 @@
 // Reservations, refunds, permits and several keys as one request, through a limiter whose store fails.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, type Limiter } from "tidegate";
 import { sized } from "tidegate-test-support/size";
+import { test, vi } from "vitest";
 import type { Reservations } from "../../../src/calls/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
@@ -295,12 +295,12 @@ test("a settlement adds no part to a take that is still in flight", async (t) =>
   const policies = { share: { ...POLICIES.share, plans } };
   const { limiter, store, expire } = createGuardedLimiter(policies);
   await settled();
-  const run = t.mock.method(store, "run");
+  const run = vi.spyOn(store, "run");
   store.set("hung");
   const asked = limiter.reserve({ policy: "share", key: "k" });
   await expire();
   assert.equal((await limiter.settle(await asked, 1)).settled, true);
-  const [take] = run.mock.calls[0]!.arguments;
+  const [take] = run.mock.calls[0]!;
   assert.equal(take.kind === "take" && take.parts.length, 1);
 });
 

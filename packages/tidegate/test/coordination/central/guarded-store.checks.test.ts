@@ -1,8 +1,8 @@
 // Checks and peeks through a limiter whose store hangs, fails, stays down, and comes back.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { splitId } from "../../support/split-id.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";

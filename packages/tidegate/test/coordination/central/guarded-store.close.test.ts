@@ -2,9 +2,8 @@
 // unhandled error fails the test that runs at the time.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency } from "tidegate";
-import { onlyLong } from "tidegate-test-support/size";
+import { test, vi } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-limiter.ts";
 
@@ -113,10 +112,10 @@ test("close() waits for ten seconds at most, and calls that fail later start no 
     void one.limiter.check({ policy: "allow", key: "k" });
     await settled();
   }
-  const timers = t.mock.method(one.timer, "after");
+  const timers = vi.spyOn(one.timer, "after");
   const closing = one.limiter.close();
   // Only this timer fires, as if an edge runtime had cancelled those of the calls.
-  const [ms, giveUp] = timers.mock.calls[0]!.arguments;
+  const [ms, giveUp] = timers.mock.calls[0]!;
   assert.equal(ms, 10_000);
   giveUp();
   await closing;
@@ -151,7 +150,7 @@ test("after close() every call is rejected, in any state of the circuit", async 
 });
 
 test("an outage of an hour under load has a bounded number of timers, and one probe per step", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const one = createGuardedLimiter(policies);
   await settled();

@@ -1,7 +1,7 @@
 // A store of several nodes, one of which is down. Calls to the others continue, and calls that span them are one.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { brief, createGuardedLimiter } from "./guarded-limiter.ts";
 

@@ -1,9 +1,8 @@
 // Cached denials in a limiter: the calls that they save, and the events that end them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { splitId } from "../../support/split-id.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
@@ -189,7 +188,7 @@ test("trap 6: a raised limit applies at once", async () => {
 });
 
 test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const policy of ["allow", "deny", "local"]) {
     const one = createGuardedLimiter();

@@ -2,9 +2,9 @@
 // wrong values are rejected.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, memoryStore, TidegateError } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";

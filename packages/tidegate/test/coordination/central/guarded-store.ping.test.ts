@@ -1,7 +1,7 @@
 // ping() of a limiter whose store fails.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
 import { createGuardedLimiter } from "./guarded-limiter.ts";
 

@@ -2,7 +2,7 @@
 // large a share.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
 import type { RemoteStore } from "../../../src/ports/shared-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

@@ -1,7 +1,7 @@
 // The count of the nodes that share a store: how often each announces itself, and the count during an outage.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { LiveNodes } from "../../../src/coordination/central/live-nodes.ts";
 import type { NodeCount } from "../../../src/coordination/central/node-count.ts";
 import { createFaultyStore } from "../../support/faulty-store.ts";

@@ -1,8 +1,8 @@
 // The timeout of a call begins when the first connection to the store is open, or has failed.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { TidegateError } from "tidegate";
+import { test } from "vitest";
 import { createGuardedLimiter, limits } from "./guarded-limiter.ts";
 
 const request = { policy: "api", key: "k" };

@@ -1,8 +1,8 @@
 // Calls with a timeout: those of one tick share one timer and one vote, and leave nothing behind however they end.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { TidegateError } from "tidegate";
+import { test } from "vitest";
 import { Circuit } from "../../../src/coordination/central/circuit.ts";
 import { PendingCall } from "../../../src/coordination/central/pending-call.ts";
 import {

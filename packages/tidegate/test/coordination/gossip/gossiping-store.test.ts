@@ -2,7 +2,7 @@
 // reservations, refunds, ids, several keys as one request, peeks, resets, and limits that change at run time.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,

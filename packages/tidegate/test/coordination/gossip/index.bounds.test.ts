@@ -1,8 +1,8 @@
 // Bounds of gossip: the number of keys, the behaviour if there is no room for another, and the range of the options.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { GossipStatus } from "tidegate/internal";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";

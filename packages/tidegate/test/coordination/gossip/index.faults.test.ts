@@ -2,8 +2,7 @@
 // messages, and clocks that differ and step.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
@@ -43,7 +42,7 @@ async function take(cluster: Cluster, node: number, units: number, policy: strin
 }
 
 test("in steady overload all nodes together allow the limit in every second", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster();
   const keys = Array.from({ length: 20 }, (_, index) => `user:${index}`);
@@ -56,7 +55,7 @@ test("in steady overload all nodes together allow the limit in every second", {
 });
 
 test("the same holds with a third of all messages lost and a third of the rest duplicated", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster();
   Object.assign(cluster.weather, { loss: 0.3, repeats: 0.3, latencyUs: 5_000 });
@@ -108,7 +107,7 @@ test("a node that restarts with empty memory recovers its counts from peers", as
 });
 
 test("a node that restarts every second adds little load, and its allowed requests stay counted", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster();
   for (let life = 0; life < 9; life += 1) {
@@ -174,7 +173,7 @@ test("a closed node sends and answers nothing", async () => {
 });
 
 test("a node that slept for 30 s continues, without wrong denials or excess", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster();
   const load = loadOf(60);
@@ -191,7 +190,7 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
 });
 
 test("clock skew and a clock step do not affect buckets, and hardly affect windows", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const skews = [0, 40_000, -250_000, 3_600_000_000, 7];
   const policies = {
@@ -232,7 +231,7 @@ test("gossip continues after the only clock is stepped back an hour", async () =
   assert.equal(await remainingAt(cluster, 1, "day"), 90);
 });
 
-test("unused keys are eventually dropped on all nodes", { skip: onlyLong }, async () => {
+test("unused keys are eventually dropped on all nodes", { tags: "long" }, async () => {
   const cluster = await createCluster();
   for (let key = 0; key < 500; key += 1) await cluster.ask(key % 5, "api", `key:${key}`);
   await cluster.pass(500);
@@ -264,7 +263,7 @@ test("a key that becomes active again is sent alone, without the node's full sta
 });
 
 test("a count reaches a hundred nodes in slightly more rounds than their logarithm", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = new Cluster({
     policies: { api: bucket, day },

@@ -2,9 +2,9 @@
 // decide, and agree with each other.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKey } from "../../../src/coordination/gossip/counts/register.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";
@@ -85,7 +85,7 @@ const counts = (events: readonly { readonly direction: string }[], direction: st
   return events.filter((event) => event.direction === direction).length;
 };
 
-test("random bytes are rejected, with and without a secret", { skip: onlyLong }, async () => {
+test("random bytes are rejected, with and without a secret", { tags: "long" }, async () => {
   for (const secret of [undefined, SECRET]) {
     const { cluster, random, node } = await createTarget(1, secret);
     node.messages.length = 0;
@@ -103,7 +103,7 @@ test("random bytes are rejected, with and without a secret", { skip: onlyLong },
 });
 
 test("corrupted, truncated, joined or repeated messages crash no node", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const seed of [2, 3, 4]) {
     const { cluster, messages, random, node } = await createTarget(seed);
@@ -245,7 +245,7 @@ test("a peer that sends false state of another node silences it only for a momen
 });
 
 test("any number of unknown nodes, keys and policies takes bounded memory", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { cluster, node } = await createTarget(9, undefined, "5s");
   const { echo } = await answerTo(cluster, node);

@@ -1,10 +1,9 @@
 // The memory of nodes that have many keys in use.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { askAll, createCluster, expectLeft, remaining } from "./quota-cluster.ts";
 
 setFlagsFromString("--expose-gc");
@@ -17,7 +16,7 @@ function bytes(): number {
 }
 
 test("keys with one request on each of three nodes take less than 500 bytes on average", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const cluster = await createCluster({ interval: "100ms" });
   const before = bytes();

@@ -1,8 +1,7 @@
 // This test has a process of its own, because the nodes of an earlier test may outlive a garbage collection.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { slidingWindow } from "../../../src/index.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 import { askAll, createCluster } from "./quota-cluster.ts";
@@ -10,7 +9,7 @@ import { askAll, createCluster } from "./quota-cluster.ts";
 const bytes = () => heapUsed() + process.memoryUsage().arrayBuffers;
 
 test("keys that stay in use beyond the end of their windows keep the bound in real bytes", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   const maxBytes = 12_000_000;
   const limits = (["2s", "3s"] as const).map((window) => slidingWindow({ limit: 1_000, window }));

@@ -2,8 +2,8 @@
 // again within a few rounds, and no key stays locked for longer than its bucket takes to fill.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { Partition } from "../../../src/policy/policy-options.ts";
@@ -102,7 +102,7 @@ for (const [name, sides] of Object.entries(SIDES)) {
 }
 
 test('a window in a partition: "full" allows it at most once per side, "share" once in total', {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const [partition, max] of [
     ["full", 600],
@@ -135,7 +135,7 @@ test('"share": a cost above the share passes when the share is full, and is repa
 });
 
 test("a one-way partition allows no more than a full one, and heals", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const partition of ["full", "share"] as const) {
     const cluster = await createCluster(partition, 6);
@@ -152,7 +152,7 @@ test("a one-way partition allows no more than a full one, and heals", {
 });
 
 test("if the sides change during a partition, the worst split bounds the allowed requests", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster("full", 7);
   const load = loadOf(7);
@@ -168,7 +168,7 @@ test("if the sides change during a partition, the worst split bounds the allowed
 });
 
 test('an idle side keeps its part under "share", and has it when requests arrive', {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster("share", 8);
   const load = loadOf(8);

@@ -2,8 +2,7 @@
 // fixed weights, and then nothing travels.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
@@ -48,7 +47,7 @@ function countMessages(cluster: Cluster) {
 }
 
 test("regions exchange messages through two nodes each, once per interval", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const count = countMessages(cluster);
@@ -88,7 +87,7 @@ test("every region queries every other, for any number of regions and any latenc
 });
 
 test("split by demand: all regions together allow the limit, and a single active one all of it", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(3) };
@@ -102,7 +101,7 @@ test("split by demand: all regions together allow the limit, and a single active
 });
 
 test("before they detect a partition, two regions allow between one limit and two", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   for (const seed of [5, 6, 7]) {
     const cluster = await createCluster({ limits: [bucket] });
@@ -152,7 +151,7 @@ test("split by weights: each region allows its part, and sends nothing to others
 });
 
 test("partitioned regions each continue, and share the limit again after the partition", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(5) };

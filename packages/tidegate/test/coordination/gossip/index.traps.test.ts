@@ -1,10 +1,9 @@
 // Traps of nodes that share limits without a store: the content of their messages, and the effects of a partition.
 
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong } from "tidegate-test-support/size";
+import { describe, test } from "vitest";
 import { Cluster } from "./cluster.ts";
 
 const NODES = 5;
@@ -73,7 +72,7 @@ async function allowedByGossip(): Promise<number> {
 
 describe("gossip", () => {
   test("trap 16: merging remaining tokens by maximum enforces no limit; merging allowed units does", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const ideal = CAPACITY + RATE * SECONDS;
     const larger = allowedByLarger() / ideal;
@@ -83,7 +82,7 @@ describe("gossip", () => {
   });
 
   test("trap 17: after a partition heals, no key is locked out for longer than its bucket takes to fill", {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     for (const minutes of [1, 10]) {
       const cluster = new Cluster({

@@ -1,8 +1,8 @@
 // The store answers, but later than the timeout of a check.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createHybridNodes } from "./hybrid-nodes.ts";
 
 const limits = [tokenBucket({ capacity: 40, refill: "10/s" })];

@@ -1,8 +1,8 @@
 // If a limit needs every unit, the store decides it, as under "central".
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { calendarWindow, fixedWindow, type PolicyOptions, slidingWindow } from "tidegate";
+import { test } from "vitest";
 import { BUCKET, createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };

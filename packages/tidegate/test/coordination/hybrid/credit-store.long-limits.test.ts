@@ -1,7 +1,6 @@
 // Credit under limits such as 1,000 a day: docs/design/credit.md.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   createLimiter,
@@ -11,6 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
 import { createManualTimer } from "../../support/manual-timer.ts";
 import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
 

@@ -1,10 +1,10 @@
 // A late payment can deny a caller who is close to the limit, and nobody else.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };

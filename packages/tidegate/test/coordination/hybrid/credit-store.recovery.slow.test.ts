@@ -1,9 +1,8 @@
 // Credit returns although the traffic never pauses, and is more than the store could decide without it.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
-import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { type BusyNodesOptions, createBusyNodes } from "./busy-nodes.ts";
 
 const USUAL = { nodes: 5, requestRate: 15_000, storeRate: 6_000, seed: SEED };
@@ -36,20 +35,20 @@ for (const [name, stallMs, options] of [
   ["on twenty nodes", 2_500, TWENTY_NODES],
   ["under the longest timeout", 3_500, { policy: { timeout: "1s" } }],
 ] as const) {
-  test(`credit is back within five seconds of a stall ${name}`, { skip: onlyRelease }, async () => {
+  test(`credit is back within five seconds of a stall ${name}`, { tags: "release" }, async () => {
     await assertCreditAfter(await stallStore(stallMs, options), 5_000);
   });
 }
 
 test("credit returns to a store with a seventh of the capacity", {
-  skip: onlyRelease,
+  tags: "release",
 }, async () => {
   await assertCreditAfter(await stallStore(2_500, { storeRate: 2_000 }), 15_000);
 });
 
 for (const options of [{ nodes: 5 }, TWENTY_NODES]) {
   const name = `${options.nodes} nodes that start under load give credit within ten seconds`;
-  test(name, { skip: onlyRelease }, async () => {
+  test(name, { tags: "release" }, async () => {
     await assertCreditAfter(createBusyNodes({ ...USUAL, ...options }), 10_000);
   });
 }

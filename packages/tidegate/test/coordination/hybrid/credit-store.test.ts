@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -7,6 +6,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "1m" })];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
+import { test } from "vitest";
 import { createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   fixedWindow,
@@ -8,6 +7,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import {
   BUCKET,
   createHybridNodes,

@@ -1,8 +1,8 @@
 // The fields of several middlewares on one response: every policy once, the tighter of two items of one name.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import type { Decision } from "tidegate";
+import { it } from "vitest";
 import { combineHeaders } from "../../../src/middleware/core/combined-headers.ts";
 
 function answer(limitName: string, remaining: number, allowed = true) {

@@ -1,10 +1,10 @@
 // Requests in front of a store that answers far fewer calls than arrive.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { withRateLimit } from "tidegate/fetch";
 import { CallQueue, wrapStore } from "tidegate/internal";
 import { createPacedStore } from "tidegate-test-support/flood";
+import { test, vi } from "vitest";
 import { Counter } from "../../../src/drop-in/counter.ts";
 import { createPacedLimiter, range } from "../../coordination/central/paced-limiter.ts";
 import { createSetup } from "../contract-setup.ts";
@@ -47,18 +47,18 @@ test("a drop-in store queues a hit for half a second, but not its refund", async
   const { store, stopPacing } = createPacedStore();
   stopPacing();
   const counter = new Counter("host", { store: wrapStore(store) });
-  const add = t.mock.method(CallQueue.prototype, "add");
+  const add = vi.spyOn(CallQueue.prototype, "add");
   await counter.call("check", ["ada"], { windowMs: 1_000 });
   await counter.call("refund", ["ada"], { windowMs: 1_000 });
   assert.deepEqual(
-    add.mock.calls.map((call) => call.arguments[4]),
+    add.mock.calls.map((call) => call[4]),
     [500, undefined],
   );
   await counter.close();
 });
 
 test("a client that does not wait for its response is handled, unless its check queues", async (t) => {
-  t.mock.timers.enable({ apis: ["Date"] });
+  vi.useFakeTimers({ toFake: ["Date"], now: 0 });
   const { limiter, store } = createSetup();
   const handle = withRateLimit(respond, {
     limiter,
@@ -69,7 +69,7 @@ test("a client that does not wait for its response is handled, unless its check 
     const release = store.hold("take");
     const response = handle(new Request("http://shop", { signal: AbortSignal.abort() }));
     await store.untilAsked("take", store.count("take") + 1);
-    t.mock.timers.tick(ms);
+    vi.advanceTimersByTime(ms);
     release();
     return (await response).status;
   };

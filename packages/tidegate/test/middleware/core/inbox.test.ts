@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { Inbox } from "../../../src/middleware/core/inbox.ts";
 
 const UNDECIDED = { decide: () => new Promise<never>(() => {}), deliver() {}, deny() {} };

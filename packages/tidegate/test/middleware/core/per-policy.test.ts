@@ -1,11 +1,11 @@
 // Options that belong to one policy. The middleware contract has the usual cases.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import Fastify from "fastify";
 import { createLimiter, fixedWindow } from "tidegate";
 import { rateLimit } from "tidegate/fastify";
 import { withRateLimit } from "tidegate/fetch";
+import { test } from "vitest";
 import { createSetup, remaining } from "../contract-setup.ts";
 
 const limits = () => [fixedWindow({ limit: 100, window: "1h" })];

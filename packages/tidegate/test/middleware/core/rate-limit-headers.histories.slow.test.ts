@@ -2,7 +2,6 @@
 // and overrides. Its headers can be parsed, stay in their ranges, and never promise units too early.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { type Item, parseList } from "structured-headers";
 import {
   calendarWindow,
@@ -24,6 +23,7 @@ import {
 } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
+import { it } from "vitest";
 
 const START_US = Date.UTC(2026, 1, 27, 22) * 1_000;
 /** Decisions are in milliseconds, rounded up. */

@@ -1,9 +1,9 @@
 // The header writer, held against an RFC 9651 parser that is not ours.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { parseList } from "structured-headers";
 import type { AlgorithmName, Decision, LimitDescription, PolicyDescription } from "tidegate";
+import { describe, it } from "vitest";
 import {
   HEADER_VERSIONS,
   rateLimitHeaders,

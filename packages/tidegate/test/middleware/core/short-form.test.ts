@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import type { RequestListener, Server } from "node:http";
-import { describe, it, type TestContext } from "node:test";
 import { getRequestListener } from "@hono/node-server";
 import express from "express";
 import Fastify from "fastify";
@@ -16,6 +15,7 @@ import * as forHono from "tidegate/hono";
 import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
+import { describe, it, type TestContext } from "vitest";
 import { listen } from "../adapter.ts";
 import { get } from "../contract-setup.ts";
 
@@ -55,7 +55,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     /** Starts an application, and returns a function that sends it one request. */
     async function start(t: TestContext, options: Options) {
       const server = await listen(await createApplication(options));
-      t.after(server.close);
+      t.onTestFinished(server.close);
       return () => get(server);
     }
 
@@ -95,7 +95,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     it("keeps the count of a named limit if a dev server reloads it", async (t) => {
       const { env } = process;
       process.env = { ...env, NODE_ENV: "development" };
-      t.after(() => Object.assign(process, { env }));
+      t.onTestFinished(() => Object.assign(process, { env }));
 
       for (const expected of [200, 429]) {
         const send = await start(t, { limit: 1, window: "1h", name: `reloaded-${framework}` });

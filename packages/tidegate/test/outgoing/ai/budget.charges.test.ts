@@ -1,8 +1,8 @@
 // The tokens and the money that tidegate/ai charges for a request and its response.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { limitLanguageModel, limitModelFetch } from "tidegate/ai";
+import { describe, it } from "vitest";
 
 import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
 

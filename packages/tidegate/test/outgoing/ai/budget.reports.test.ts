@@ -1,13 +1,13 @@
 // The report of a server is held against the output that passed through, and a difference is never silent.
 
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import {
   type BudgetOptions,
   limitLanguageModel,
   limitModelFetch,
   type TokenUsage,
 } from "tidegate/ai";
+import { describe, it } from "vitest";
 import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
 
 /** Each word of the answers is one token, and each prompt is estimated at 10. */

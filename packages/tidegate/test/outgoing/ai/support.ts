@@ -1,6 +1,6 @@
-import type { TestContext } from "node:test";
 import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
+import type { TestContext } from "vitest";
 import { createManualTimer } from "../../middleware/manual-timer.ts";
 
 const bucket = (unit: string, capacity = 500_000) =>
@@ -44,7 +44,7 @@ export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
   const clock = manualClock();
   const timer = createManualTimer(clock);
   const { limiter = createLimiter({ policies, clock, internal: { timer } }) } = options;
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   const reports: string[] = [];
   const onWarning = ({ code }: { code: string }) => void reports.push(code);
   const onError = (error: unknown) => void reports.push(String(error));

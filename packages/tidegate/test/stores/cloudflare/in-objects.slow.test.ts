@@ -1,13 +1,13 @@
 // The store in Durable Objects on a manual clock. Its objects keep nothing in memory, as if evicted after each call.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
 import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
+import { test } from "vitest";
 import { libraryWorld } from "../../../../../test/behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../../../../test/behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../../../../test/behaviour/integration/database-suites.ts";

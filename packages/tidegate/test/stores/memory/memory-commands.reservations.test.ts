@@ -1,11 +1,11 @@
 // Reservations in memory: their records, and the refunds in the ledger of their key.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { createPolicy } from "tidegate/internal/options";
 import type { LocalStore } from "tidegate-test-support/stores";
+import { it } from "vitest";
 
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });

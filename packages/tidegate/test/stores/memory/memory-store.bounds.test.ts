@@ -2,7 +2,6 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   concurrency,
   fixedWindow,
@@ -13,7 +12,8 @@ import {
 } from "tidegate";
 import { InMemory, type InternalTelemetry, wrapStore } from "tidegate/internal";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { heapUsed } from "../../support/heap-used.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
@@ -227,7 +227,7 @@ test("an id for several keys takes more room than one for a single key", async (
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
 });
 
-test("records of reset keys and of reservations are bounded", { skip: onlyLong }, async () => {
+test("records of reset keys and of reservations are bounded", { tags: "long" }, async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
   const { limiter } = create({ api: { limits } }, 1_000_000);
   const before = heapUsed();
@@ -258,7 +258,7 @@ for (const limits of [
 ]) {
   const name = limits[0]!.algorithm;
   test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, {
-    skip: onlyLong,
+    tags: "long",
   }, () => {
     const { limiter, clock, store } = create({ api: { limits } }, 500_000_000);
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;

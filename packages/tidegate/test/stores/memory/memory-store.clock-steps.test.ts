@@ -2,7 +2,6 @@
 // passes.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   calendarWindow,
   concurrency,
@@ -15,6 +14,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { test } from "vitest";
 import { splitId } from "../../support/split-id.ts";
 
 const START_US = Date.UTC(2026, 0, 1) * 1_000;

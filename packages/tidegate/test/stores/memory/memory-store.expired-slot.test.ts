@@ -1,8 +1,8 @@
 // An expired key is requested again in the same check that sweeps it. Its new units must not be lost.
 
 import assert from "node:assert/strict";
-import { it } from "node:test";
 import { createLimiter, fixedWindow, memoryStore } from "tidegate";
+import { it } from "vitest";
 
 it("an expired key is counted correctly, whichever check sweeps its slot", async () => {
   // The sweep runs at every eighth check of a known key, so one of these many offsets meets it.

@@ -1,9 +1,9 @@
 // Blocks and inactive counts in a memory store that sweeps and evicts.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

@@ -2,12 +2,12 @@
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import v8 from "node:v8";
 import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test, vi } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../../src/runtime/system.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -67,7 +67,7 @@ test("drops the key with the least usage, so a flood of new keys evicts itself",
 });
 
 test("trap 9: new keys have room in shared counts if every other key is being limited", {
-  skip: onlyLong,
+  tags: "long",
 }, () => {
   const clock = createManualClock();
   const { store, told } = createBounded(50, clock);
@@ -197,20 +197,23 @@ test("a long log counts as memory", () => {
 test("a small heap gets a smaller maximum", (t) => {
   const { heap_size_limit, ...others } = v8.getHeapStatistics();
   assert.ok(defaultMaxBytes() <= 2 ** 27 && defaultMaxBytes() <= heap_size_limit / 8);
-  t.mock.method(v8, "getHeapStatistics", () => ({ ...others, heap_size_limit: 2 ** 26 }));
+  vi.spyOn(v8, "getHeapStatistics").mockImplementation(() => ({
+    ...others,
+    heap_size_limit: 2 ** 26,
+  }));
   assert.equal(defaultMaxBytes(), 2 ** 23);
 });
 
 test("full memory causes one process warning, unless a telemetry reports it", (t) => {
-  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   for (const count of [() => undefined, undefined]) {
     const store = new InMemory({ clock: createManualClock(), maxBytes: roomFor(10) });
     store.attach({ ...(count === undefined ? {} : { count }) });
     for (let index = 10; index < 40; index += 1)
       store.check({ policy: bucket, key: `k${index}`, cost: 10 });
-    if (count !== undefined) assert.equal(mock.callCount(), 0);
+    if (count !== undefined) assert.equal(mock.calls.length, 0);
   }
-  assert.equal(mock.callCount(), 1);
-  const [message] = mock.calls[0]!.arguments as unknown as [string];
+  assert.equal(mock.calls.length, 1);
+  const [message] = mock.calls[0]! as unknown as [string];
   assert.match(message, /^Memory is full of rate-limited keys, .* Raise maxBytes/);
 });

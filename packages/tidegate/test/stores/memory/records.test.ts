@@ -2,9 +2,9 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { Records, type Remembered, recordName } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 

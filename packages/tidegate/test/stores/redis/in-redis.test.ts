@@ -1,9 +1,8 @@
 // The Redis store with a Redis that never responds: the bound of its queue, and the end of queued calls.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { slidingLog, tokenBucket } from "tidegate";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
@@ -63,7 +62,7 @@ test("a check is sent before its tick ends only if the tick before had a single 
 });
 
 test("trap 8: requests to a hanging Redis are bounded, and all are answered in the end", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const { store, calls, endTick } = createHung();
   const asks: Promise<unknown>[] = [];

@@ -1,7 +1,7 @@
 // The warning about a Redis that deletes counts if its memory is full.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
 import { createKeyNames } from "../../../src/stores/redis/key.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { createLimiter, tokenBucket } from "tidegate";
 import { type RedisClient, redisStore } from "tidegate/redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { test } from "vitest";
 
 test("a wrapper of ioredis gets a warning that it may repeat calls", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
-  t.after(() => redis.stop());
+  t.onTestFinished(() => redis.stop());
   async function warns(client: RedisClient): Promise<boolean> {
     const codes: string[] = [];
     const limiter = createLimiter({

@@ -1,9 +1,9 @@
 // Names in Redis: different policy keys never meet, and one policy key is one Cluster slot.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createKeyNames, slotOf } from "../../../src/stores/redis/key.ts";
 import { redisKey } from "../../support/redis-key.ts";
 

@@ -1,7 +1,7 @@
 // Calls that wait for replicas, over a Redis that answers on command.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { ReplicatedCommands } from "../../../src/stores/redis/replicas.ts";
 import { settled } from "../../support/manual-timer.ts";
 

@@ -1,8 +1,8 @@
 // The test for a proxy that shards Redis. test/outside/stores/redis-servers.test.ts has real proxies.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
+import { test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
 import { createKeyNames } from "../../../src/stores/redis/key.ts";

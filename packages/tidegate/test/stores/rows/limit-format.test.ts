@@ -1,7 +1,7 @@
 // Each algorithm restores its limits from their stored form, with every combination of its options.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import type { AlgorithmName, Limit } from "../../../src/algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../../src/algorithms/dispatch.ts";
 import { compileLimits } from "../../../src/algorithms/limits.ts";

@@ -1,7 +1,6 @@
 // A store that is loaded from its saved rows decides like one that has never stopped.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import {
   type Clock,
   calendarWindow,
@@ -31,6 +30,7 @@ import { withLists } from "tidegate-test-support/list-histories";
 import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { shareOfPolicy } from "../../../src/policy/node-share.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";

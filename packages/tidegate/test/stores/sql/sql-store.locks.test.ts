@@ -1,11 +1,11 @@
 // Calls on a row that other nodes keep locked.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow, type PolicyOptions } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { sized } from "tidegate-test-support/size";
 import { asShared } from "tidegate-test-support/stores";
+import { type TestContext, test, vi } from "vitest";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
@@ -19,8 +19,8 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const timer = createManualTimer(clock);
   const rows = new Map<string, string>();
   const database = { locksLeft: 0, isDown: false, isStuck: false };
-  t.mock.method(performance, "now", () => clock.now() / 1_000);
-  t.mock.method(Date, "now", () => clock.now() / 1_000);
+  vi.spyOn(performance, "now").mockImplementation(() => clock.now() / 1_000);
+  vi.spyOn(Date, "now").mockImplementation(() => clock.now() / 1_000);
   const store = new InRows({
     name: "the database",
     timeoutMs: 250,
@@ -46,7 +46,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
     telemetry: { onWarning() {} },
     internal: { timer },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   await limiter.ping();
   const used = async () => (await limiter.usage(busy)).limits[0]!.used;
   return { limiter, store, database, used };

@@ -1,11 +1,11 @@
 // A limiter on a database that answers, but not every call: rows are locked, or batches are full.
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared } from "tidegate-test-support/stores";
+import { type TestContext, test, vi } from "vitest";
 import { InRows } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -16,7 +16,7 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
   const timer = createManualTimer(clock);
   const rows = new Map<string, string>();
   let elapsedMs = 0;
-  t.mock.method(performance, "now", () => elapsedMs);
+  vi.spyOn(performance, "now").mockImplementation(() => elapsedMs);
   const store = asShared(
     new InRows({
       name: "the database",
@@ -37,7 +37,7 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
     telemetry: { onWarning() {} },
     internal: { timer },
   });
-  t.after(() => limiter.close());
+  t.onTestFinished(() => limiter.close());
   await limiter.ping();
   const charged = () => [...rows.keys()].filter((name) => name.startsWith("k:")).length;
   return { limiter, store, timer, charged };
@@ -57,11 +57,11 @@ test("a batch that needs more transactions than fit into its timeout is served",
 test("a reservation that gets no lock is denied, and leaves nothing to settle", async (t) => {
   const { limiter, store, timer, charged } = await open(t, () => true);
   const { allowed, source } = await limiter.reserve(busy);
-  const { mock } = t.mock.method(store, "run");
+  const { mock } = vi.spyOn(store, "run");
   await timer.advanceMs(5_000);
   await settled();
   assert.deepEqual(
-    { allowed, source, charged: charged(), storeCalls: mock.callCount() },
+    { allowed, source, charged: charged(), storeCalls: mock.calls.length },
     { allowed: false, source: "overload", charged: 0, storeCalls: 0 },
   );
 });

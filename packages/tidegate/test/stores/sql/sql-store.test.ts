@@ -5,11 +5,11 @@
 // calls of its transaction. A timeout also rejects the calls behind it, which must never be charged.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { SEED } from "tidegate-test-support/seed";
 import { createSeededRandom, type SeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
+import { test, vi } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
 import type { RowDatabase, RowTransaction } from "../../../src/stores/sql/row-database.ts";
@@ -134,7 +134,7 @@ for (let history = 0; history < sized(50, 5); history += 1) {
     const random = createSeededRandom(SEED + history);
     const database = new ManualDatabase();
     const timer = createManualTimer(database.clock);
-    t.mock.method(systemTimer, "after", timer.after);
+    vi.spyOn(systemTimer, "after").mockImplementation(timer.after);
     const store = new InRows(database);
     // It is measured in real time; sql-store.overload.slow.test.ts covers it.
     store.patienceMs = () => Number.POSITIVE_INFINITY;
@@ -183,9 +183,9 @@ for (let history = 0; history < sized(50, 5); history += 1) {
 }
 
 test("the database closes after the last limiter, once the transaction in flight has ended", async (t) => {
-  const close = t.mock.fn();
+  const close = vi.fn();
   const database = Object.assign(new ManualDatabase(), { close });
-  t.mock.method(systemTimer, "after", createManualTimer(database.clock).after);
+  vi.spyOn(systemTimer, "after").mockImplementation(createManualTimer(database.clock).after);
   const store = new InRows(database);
   store.attach();
   store.attach();
@@ -193,11 +193,11 @@ test("the database closes after the last limiter, once the transaction in flight
   const decision = store.check({ policy, key: "a", cost: 1 });
   const detached = store.detach();
   await settled();
-  assert.equal(close.mock.callCount(), 0);
+  assert.equal(close.mock.calls.length, 0);
   database.commit(database.begun[0]!.transaction);
   database.begun[0]!.resolve();
   await detached;
-  assert.deepEqual([(await decision).allowed, close.mock.callCount()], [true, 1]);
+  assert.deepEqual([(await decision).allowed, close.mock.calls.length], [true, 1]);
 });
 
 test("sweeps keep up with new rows, even if each transaction adds only one", async () => {

@@ -4,18 +4,18 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { after, type TestContext, test } from "node:test";
 import { createLimiter, fixedWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { afterAll, type TestContext, test } from "vitest";
 import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
 const request = { policy: "api", key: "k" } as const;
-after(extendTimeouts());
+afterAll(extendTimeouts());
 
 function open(context: TestContext, directory = temporaryFolder("sqlite")) {
   const warnings: string[] = [];
@@ -24,7 +24,7 @@ function open(context: TestContext, directory = temporaryFolder("sqlite")) {
     policies,
     telemetry: { onWarning: ({ message }) => warnings.push(message) },
   });
-  context.after(() => limiter.close());
+  context.onTestFinished(() => limiter.close());
   const take = async (cost: number) => (await limiter.check({ ...request, cost })).remaining;
   return { limiter, take, warnings, directory, file: join(directory, COUNTS_FILE) };
 }
@@ -97,7 +97,8 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
   });
 
   test(`the ${name} is deleted, and a new process comes first: both count together`, {
-    skip: onlyLong || skip,
+    tags: "long",
+    skip: skip,
   }, async (context) => {
     const { take, directory, file } = open(context);
     await take(80);

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { type TestContext, test } from "vitest";
 import { hashToken } from "../../../../src/access/token.ts";
 import type { Configuration } from "../../../../src/configuration.ts";
 import { loadDescriptors } from "../../../../src/frontends/grpc/descriptors.ts";
@@ -72,7 +72,7 @@ function connect(context: TestContext, service: Service, token = "") {
       actions.set(bucketId.bucket.user, bucket ?? blanketRule);
     }
   });
-  context.after(() => client.close());
+  context.onTestFinished(() => client.close());
   const report = (bucket: object, numRequestsAllowed = 1) => {
     const bucketQuotaUsages = [{ bucketId: { bucket }, numRequestsAllowed }];
     stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
@@ -134,7 +134,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       await service.ready();
       envoys.push(connect(context, service));
     }
-    context.after(() => redis?.stop());
+    context.onTestFinished(() => redis?.stop());
     await envoys[0]!.gets("ann", "100, 100/s");
     await allGet(envoys, "ann", "50, 50/s");
     await envoys[1]!.gets("bob", "100, 100/s");
@@ -199,7 +199,7 @@ for (const [option, ...expected] of [
       envoy.report({ name: "api", user: "ann" });
       await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
     }
-    context.after(() => redis.stop());
+    context.onTestFinished(() => redis.stop());
   });
 }
 
@@ -357,7 +357,7 @@ test("a hybrid policy has quotas, and an override blocks its key", {
     context,
     await configure(undefined, { store: redis.url, coordination: "hybrid" }),
   );
-  context.after(() => redis.stop());
+  context.onTestFinished(() => redis.stop());
   const envoy = connect(context, node.service);
   await envoy.gets("ann", "100, 100/s");
   await node.override({ key: "ann", blocked: true });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
 import { eventually } from "tidegate-test-support/eventually";
+import { test } from "vitest";
 import { systemTimers } from "../../../../../control/src/base/timers.ts";
 import { importConfig } from "../../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../../src/cli/serve/follow-file.ts";
@@ -168,7 +168,7 @@ policies: { edge.user: { limits: [{ algorithm: token-bucket, capacity: 77, refil
 
 test("new and edited files apply while the service runs, and counts stay", async (context) => {
   const { ask, source, service, log } = await serveFiles(context, FILES);
-  context.after(followFile(source, systemTimers, service.reload).stop);
+  context.onTestFinished(followFile(source, systemTimers, service.reload).stop);
   const write = (name: string, text: string) =>
     writeFileSync(join(source.directory, "config", name), text);
   await ask("user=ann");

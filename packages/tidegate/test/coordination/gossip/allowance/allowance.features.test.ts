@@ -1,7 +1,7 @@
 // The rules together with lists, costs, refunds, several limits and changed limits.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { fixedWindow, type Limiter, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster, ClusterOptions } from "../cluster.ts";
 import { createCluster, remaining, stop } from "../quota-cluster.ts";

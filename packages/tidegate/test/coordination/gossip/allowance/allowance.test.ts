@@ -1,8 +1,7 @@
 // Bursts: a caller within its limit is served, a flood is stopped early, and the extra messages are bounded.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";
@@ -151,7 +150,7 @@ test("a key that lives on its refill triggers no updates", async () => {
 });
 
 test("thousands of bursting keys are served with a bounded number of messages", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const messages = await countMessages(cluster, async () => {

@@ -2,7 +2,7 @@
 // override matches a long key, which arrives as a hash.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
 import type { PolicyOptions } from "../../../../src/policy/policy-options.ts";

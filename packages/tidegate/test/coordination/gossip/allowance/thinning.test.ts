@@ -1,8 +1,7 @@
 // A key that is over its limit gets its rate evenly, and its denials state waits that help.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
@@ -52,7 +51,7 @@ for (const [name, roundedToMs] of [
   ["Retry-After", 1_000],
 ] as const) {
   test(`a worker on each node that obeys ${name} gets its part of the rate`, {
-    skip: onlyLong,
+    tags: "long",
   }, async () => {
     const { cluster } = await createCluster();
     const workers = cluster.nodes.map(({ limiter }) => ({ limiter, nextMs: 0, allowed: 0 }));

@@ -2,7 +2,7 @@
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
 import { fixedWindow } from "../../../../src/index.ts";
 import { heapUsed } from "../../../support/heap-used.ts";

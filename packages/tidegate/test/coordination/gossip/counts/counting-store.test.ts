@@ -1,7 +1,7 @@
 // Units that a memory store counts beside its own checks. The caller passes the last known slot of each key.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
 import { createAvailability } from "../../../../src/coordination/gossip/counts/remote-units.ts";

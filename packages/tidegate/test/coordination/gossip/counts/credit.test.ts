@@ -1,7 +1,7 @@
 // Rule 6: with `maxOvershoot`, each node keeps a few units of each key to itself.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";

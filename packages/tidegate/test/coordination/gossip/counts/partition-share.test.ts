@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";

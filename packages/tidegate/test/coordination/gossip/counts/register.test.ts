@@ -1,8 +1,8 @@
 // The order in which registers were written, compared with a plain list that forgets nothing.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import type { NodeState, Register } from "../../../../src/coordination/gossip/counts/register.ts";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
 import { nodeStateOf } from "../messages.ts";

@@ -1,9 +1,9 @@
 // A transport accepts messages and requests only from the nodes of its cluster.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { freeAddresses, NODE_TLS, startNode } from "tidegate-test-support/gossip-node";
+import { test } from "vitest";
 
 for (const [name, tls] of [
   ["HTTP", undefined],

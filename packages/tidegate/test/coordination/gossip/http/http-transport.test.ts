@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type RequestOptions, request } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { type TestContext, test } from "node:test";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
 import { gossip, type HttpTransportOptions, httpTransport } from "tidegate/gossip";
 import { eventually } from "tidegate-test-support/eventually";
@@ -10,7 +9,7 @@ import { fc } from "tidegate-test-support/fast-check";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { NODE_TLS, STRANGER_TLS, startNode } from "tidegate-test-support/gossip-node";
-import { onlyLong } from "tidegate-test-support/size";
+import { type TestContext, test } from "vitest";
 import { MAX_IN_FLIGHT } from "../../../../src/coordination/gossip/http/peer-link.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -28,7 +27,7 @@ test("limiters share a burst before the next round, also halfway through a chang
       gossip: gossip({ transport, secret, interval: "1m" }),
       policies: { api: { limits: [tokenBucket({ capacity: 30, refill: "1/h" })] } },
     });
-    context.after(() => limiter.close());
+    context.onTestFinished(() => limiter.close());
     limiters.push(limiter);
   }
   const request = { policy: "api", key: "k" };
@@ -43,7 +42,7 @@ test("messages arrive in both directions, over connections that are kept", async
   const a = await startNode(context);
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   for (let turn = 1; turn <= 20; turn += 1) {
     a.transport.send(`127.0.0.1:${proxy.port}`, bytes(`a${turn}`));
     b.transport.send(a.transport.address, bytes(`b${turn}`));
@@ -135,7 +134,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  context.after(() => server.close());
+  context.onTestFinished(() => server.close());
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const status = Buffer.from("HTTP/1.1 ");
   const heads = [
@@ -161,7 +160,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   );
 });
 
-test("an unfinished request is closed after seconds", { skip: onlyLong }, async (context) => {
+test("an unfinished request is closed after seconds", { tags: "long" }, async (context) => {
   const { transport, received } = await startNode(context);
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\n";
   const silent = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];

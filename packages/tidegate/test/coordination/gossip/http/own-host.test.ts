@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { hostname } from "node:os";
-import { test } from "node:test";
 import { parsePeerAddress } from "tidegate/internal/options";
+import { test } from "vitest";
 import { findOwnHost, isAnyHost } from "../../../../src/coordination/gossip/http/own-host.ts";
 
 test("addresses are parsed as people write them", () => {

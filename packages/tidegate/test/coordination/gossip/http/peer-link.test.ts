@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Agent, createServer, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { type TestContext, test } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { freePort } from "tidegate-test-support/free-port";
 import { startNode } from "tidegate-test-support/gossip-node";
+import { type TestContext, test } from "vitest";
 import {
   type LossReason,
   MAX_IN_FLIGHT,
@@ -63,7 +63,7 @@ test("the newest messages to a frozen peer are kept, and the link reconnects aft
   const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
   const address = `127.0.0.1:${proxy.port}`;
   const max = MAX_IN_FLIGHT + MAX_QUEUE;
@@ -91,7 +91,7 @@ test("after a partition a peer gets messages over a new connection", async (cont
   const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   const address = `127.0.0.1:${proxy.port}`;
   a.transport.send(address, bytes("1"));
   await eventually(() => assert.deepEqual(b.received, ["1"]));
@@ -119,7 +119,7 @@ test("close() delivers what was sent, and waits 800 ms at most for a frozen peer
   assert.equal(b.received.length, count);
   const c = await startNode(context, { internal: { timer } });
   const proxy = await startFaultProxy({ target: b.transport.port });
-  context.after(() => proxy.stop());
+  context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
   c.transport.send(`127.0.0.1:${proxy.port}`, bytes("never"));
   const closed = c.transport.close();
@@ -143,7 +143,7 @@ async function openSlowLink(context: TestContext) {
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   const agent = new Agent({ keepAlive: true });
-  context.after(() => {
+  context.onTestFinished(() => {
     agent.destroy();
     server.close();
   });
@@ -209,7 +209,7 @@ test("a frozen peer counts as listening until its port is closed", async (contex
   const timer = manualTimer();
   const { transport, lost } = await startNode(context, { internal: { timer } });
   const frozen = createServer().listen(0, "127.0.0.1");
-  context.after(() => frozen.close());
+  context.onTestFinished(() => frozen.close());
   await once(frozen, "listening");
   const address = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
   transport.send(address, bytes("x"));

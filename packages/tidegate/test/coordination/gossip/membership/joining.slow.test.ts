@@ -1,7 +1,7 @@
 // A new node is ready only with the counts of the others, however long their transfer takes.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";

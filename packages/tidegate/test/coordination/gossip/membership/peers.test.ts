@@ -1,8 +1,8 @@
 // The list of peers: unreachable and back, restarted, left, or under other names. Each change is reported once.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import type { PeerChange } from "tidegate/internal";
+import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import { createClusterView } from "../../../../src/coordination/gossip/counts/node-context.ts";
 import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";

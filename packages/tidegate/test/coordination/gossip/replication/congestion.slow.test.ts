@@ -1,8 +1,8 @@
 // On links of bounded bandwidth, gossip recovers from a stall or a restart while the requests go on.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { onlyRelease } from "tidegate-test-support/size";
+import { test } from "vitest";
 import type { Cluster } from "../cluster.ts";
 import { createCluster, month, remaining } from "../quota-cluster.ts";
 

@@ -1,7 +1,7 @@
 // Only a peer whose large answers have become slower must wait, and only for a while.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { Congestion } from "../../../../src/coordination/gossip/replication/congestion.ts";
 
 const SECOND = 1_000_000;

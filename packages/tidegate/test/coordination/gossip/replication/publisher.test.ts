@@ -1,7 +1,7 @@
 // The messages of a node about its keys: changed ones only, the busiest first, each in its window.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { decodeDemand } from "../../../../src/coordination/gossip/counts/demand.ts";
 import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
 import { MAX_SENT_UNITS } from "../../../../src/coordination/gossip/wire/bytes.ts";

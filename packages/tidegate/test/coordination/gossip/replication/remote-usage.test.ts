@@ -1,7 +1,7 @@
 // A node counts the allowed requests of others once, in the window in which they happened, down to a debt.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { RemoteUsage } from "../../../../src/coordination/gossip/replication/remote-usage.ts";
 import type { PreviousCount } from "../../../../src/coordination/gossip/replication/replica.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";

@@ -2,9 +2,9 @@
 // same state for every key, the later version wins, and the counted units add up to the reported ones.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import { NodeState, type Register } from "../../../../src/coordination/gossip/counts/register.ts";
 import { Replica } from "../../../../src/coordination/gossip/replication/replica.ts";

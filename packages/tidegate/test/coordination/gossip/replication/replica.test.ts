@@ -2,8 +2,8 @@
 // nothing, and nothing is counted twice.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";
 import {

@@ -1,8 +1,8 @@
 // The choice of peers for each round: in turn, and without waiting for slow ones for longer than the timeout.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { RequestQueue } from "../../../../src/coordination/gossip/replication/request-queue.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
@@ -240,7 +240,7 @@ test("a new peer is queried, and does not need to send the same state again", as
 });
 
 test("a large state is sent to each node about once, even over slow links", {
-  skip: onlyLong,
+  tags: "long",
 }, async () => {
   const keys = 2_000;
   const others = 4;

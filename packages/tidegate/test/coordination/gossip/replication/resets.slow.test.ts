@@ -1,9 +1,9 @@
 // Resets and refunds leave all nodes with the same count, in whichever order they arrive.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster } from "../cluster.ts";

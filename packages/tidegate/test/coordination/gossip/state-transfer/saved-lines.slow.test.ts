@@ -1,7 +1,7 @@
 // Files as a service leaves them: with traffic between their lines, cut by a crash, and beside older files.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import type { Cluster } from "../cluster.ts";

@@ -1,7 +1,7 @@
 // State transfers and files of gossip meet other features: late policies, overrides, resets, lists, ids, full memory.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { fixedWindow, tokenBucket } from "../../../../src/index.ts";
 import type { Cluster } from "../cluster.ts";
 import {

@@ -3,9 +3,9 @@
 // even seed also have reloads, overrides and lists.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,

@@ -1,7 +1,7 @@
 // A restart neither hands out a quota nor eats one, and many keys stay within the memory.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow, tokenBucket } from "../../../../src/index.ts";

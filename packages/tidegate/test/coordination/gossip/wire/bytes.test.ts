@@ -1,8 +1,8 @@
 // The encoding of messages: everything written can be read again, and invalid bytes are rejected.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import {
   ByteReader,
   ByteWriter,

@@ -2,8 +2,8 @@
 // invalid messages are rejected.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
 import {
   ByteWriter,

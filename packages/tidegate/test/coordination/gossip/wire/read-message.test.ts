@@ -1,7 +1,7 @@
 // A later version may add flags and fields, as docs/gossip-messages.md describes. This version skips them.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test, vi } from "vitest";
 import { ByteWriter, MalformedMessage } from "../../../../src/coordination/gossip/wire/bytes.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluster.ts";
@@ -47,7 +47,7 @@ for (const [index, kind] of ["syn", "ack", "push"].entries()) {
 }
 
 test("counts, state transfers and files work if their writer adds fields", async (context) => {
-  context.mock.method(ByteWriter.prototype, "emptyExtension", function (this: ByteWriter) {
+  vi.spyOn(ByteWriter.prototype, "emptyExtension").mockImplementation(function (this: ByteWriter) {
     this.number(200);
     for (let byte = 0; byte < 200; byte += 1) this.byte(byte);
   });
