@@ -6,8 +6,8 @@ import { condaDirectory, installCondaProgram, POSTGRES } from "./programs/conda-
 import { ensureRedisServer } from "./programs/redis-server.mjs";
 import { ensurePackages } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
+import { runNode } from "./testing/run-node.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
-import { endWithNpm, PARALLEL, runPlan, TESTS } from "./testing/test-runner.mjs";
 
 const SEARCHES = {
   combinations: () => runWithRedis("test/behaviour/combinations/main.ts", "The histories"),
@@ -33,12 +33,11 @@ ensurePackages();
 await (isNamed ? SEARCHES[first]() : drawSeeds(Number(first), process.argv.slice(2)));
 
 async function drawSeeds(minutes, files) {
-  endWithNpm();
   const server = ensureRedisServer("The random tests") ?? process.exit(1);
-  const patterns = files.length > 0 ? files : TESTS;
-  const plan = { patterns, minutes, parallel: PARALLEL, timeoutMinutes: 20 };
   const env = { ...process.env, TIDEGATE_REDIS_SERVER: server };
-  process.exit(await runPlan("explore-seeds.mjs", plan, env));
+  process.exit(
+    await runNode(["scripts/testing/explore-seeds.mjs", String(minutes), ...files], env),
+  );
 }
 
 function soak() {

@@ -17,9 +17,8 @@ import {
 import { ensurePackages } from "./setup/packages.mjs";
 import { buildCommand } from "./testing/bundled-command.mjs";
 import { findChangedFiles } from "./testing/changed-files.mjs";
-import { chooseOutsideTests } from "./testing/outside-tests.mjs";
-import { findTests } from "./testing/test-arguments.mjs";
-import { endWithNpm, PARALLEL_SLOW, runTests } from "./testing/test-runner.mjs";
+import { chooseOutsideTests, findOutsideTests } from "./testing/outside-tests.mjs";
+import { readArguments, runVitest } from "./testing/run-vitest.mjs";
 
 const isRelease = process.env.TIDEGATE_TEST_RELEASE === "1";
 
@@ -94,10 +93,6 @@ const JAVA = [
   "redis.clients:jedis:8.0.2",
 ];
 
-/** The slowest files start first, so that no core idles at the end. */
-const SLOWEST =
-  "site install store-faults any-client cases frameworks systemd runtimes dashboard first-start redis-* postgres";
-
 const pythons = PYTHONS.map((name) => ({
   name,
   program: join(condaDirectory(name), "python"),
@@ -106,7 +101,6 @@ const pythons = PYTHONS.map((name) => ({
 const given = process.argv.slice(2);
 const onlyDownloads = given[0] === "--download";
 if (!onlyDownloads) ensurePackages();
-endWithNpm();
 const problem = [
   onlyDownloads ? undefined : downloadPrograms(DEBIAN),
   ...[...CONDA, ...STORES, ...PYTHONS].map(installCondaProgram),
@@ -131,6 +125,7 @@ const programs = [
 const env = {
   ...process.env,
   PATH: list(...programs, process.env.PATH),
+  TIDEGATE_TEST_OUTSIDE: "1",
   TIDEGATE_TEST_COMMAND: await buildCommand(),
   TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
   TIDEGATE_TEST_MODEL_CLIENTS: pythonDirectory(MODEL_CLIENTS),
@@ -141,19 +136,17 @@ const env = {
   PYTHONPYCACHEPREFIX: cacheDirectory("python", "bytecode"),
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };
-const all = [...SLOWEST.split(" "), "*"].map((name) => `test/outside/**/${name}.test.ts`);
-const exclude = isRelease || given.length > 0 ? [] : findUnaffected();
-process.exit(
-  await runTests({ parallel: PARALLEL_SLOW, given, all, exclude, timeoutMinutes: 30, env }),
-);
+const run = readArguments(given);
+if (!isRelease && given.length === 0) run.paths = chooseByChange();
+process.exit(await runVitest(run, env));
 
-function findUnaffected() {
+function chooseByChange() {
   const changed = findChangedFiles();
   const chosen = chooseOutsideTests(changed);
-  const files = findTests("test/outside");
+  const all = findOutsideTests();
   console.log(
-    `Changed files: ${changed.length}. Running ${chosen.length} of ${files.length} test files.`,
+    `Changed files: ${changed.length}. Running ${chosen.length} of ${all.length} test files.`,
   );
   console.log("`npm run test:outside -- test/outside` runs all.");
-  return files.filter((file) => !chosen.includes(file));
+  return chosen;
 }

@@ -3,20 +3,22 @@
 
 import { join } from "node:path";
 import { ensurePackages, root } from "./setup/packages.mjs";
-import { testRunnerArguments } from "./testing/test-arguments.mjs";
-import { endWithNpm, runNode } from "./testing/test-runner.mjs";
+import { runNode } from "./testing/run-node.mjs";
+import { readArguments } from "./testing/run-vitest.mjs";
 
 ensurePackages();
-endWithNpm();
-const env = { ...process.env, TIDEGATE_TEST_RELEASE: "1" };
-const given = testRunnerArguments(process.argv.slice(2), []);
-const options = given.filter((argument) => argument.startsWith("-"));
-const files = given.filter((argument) => !options.includes(argument));
-const outside = files.filter((file) => file.includes("test/outside"));
-const inside = files.filter((file) => !outside.includes(file));
-const run = (script, ...args) => runNode([join(root, "scripts", script), ...options, ...args], env);
+const { paths, options, seed } = readArguments(process.argv.slice(2));
+const env = {
+  ...process.env,
+  TIDEGATE_TEST_RELEASE: "1",
+  ...(seed && { TIDEGATE_TEST_SEED: seed }),
+};
+const run = (script, ...args) => runNode([join(root, "scripts", script), ...args, ...options], env);
+
+const outside = paths.filter((path) => path.startsWith("test/outside"));
+const inside = paths.filter((path) => !outside.includes(path));
 
 const codes = [];
-if (files.length === 0 || inside.length > 0) codes.push(await run("test.mjs", "--long", ...inside));
-if (files.length === 0 || outside.length > 0) codes.push(await run("test-outside.mjs", ...outside));
+if (paths.length === 0 || inside.length > 0) codes.push(await run("test.mjs", "--long", ...inside));
+if (paths.length === 0 || outside.length > 0) codes.push(await run("test-outside.mjs", ...outside));
 process.exit(Math.max(...codes));

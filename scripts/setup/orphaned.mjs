@@ -2,15 +2,20 @@
 // forwarding it. Without this check the script would keep running.
 
 const EVERY_MS = 200;
+const PARENT = process.ppid;
 
-/** Calls `act` once if the parent process ends first. Works only under npm, and keeps no process alive. */
+/**
+ * Calls `act` once if the parent process ends first. Works only under npm, and keeps no process alive.
+ * @returns a function that ends the watch.
+ */
 export function whenOrphaned(act) {
-  if (process.env.npm_lifecycle_event === undefined) return;
-  const parent = process.ppid;
+  if (process.env.npm_lifecycle_event === undefined) return () => {};
+
   const watch = setInterval(() => {
-    if (process.ppid === parent) return;
+    if (process.ppid === PARENT) return;
     clearInterval(watch);
     act();
   }, EVERY_MS);
   watch.unref();
+  return () => clearInterval(watch);
 }

@@ -4,7 +4,7 @@ import { cpSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { cacheDirectory } from "../programs/install-once.mjs";
 import { root } from "../setup/packages.mjs";
-import { runNode } from "./test-runner.mjs";
+import { runNode } from "./run-node.mjs";
 
 /**
  * Builds all packages, or ends the process. Tests that pack one then find its build up to date, and do not delete it

@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../setup/packages.mjs";
 import { findChangedFiles } from "./changed-files.mjs";
-import { runNode } from "./test-runner.mjs";
+import { runNode } from "./run-node.mjs";
 
 /** More paths than this may not fit on a command line. */
 const MAX_PATHS = 300;

@@ -1,41 +1,77 @@
-// Runs the random tests with fresh seeds until the time is over. Runs on the pinned Node; explore.mjs passes the plan.
+// `node explore-seeds.mjs MINUTES [PATTERN…]`: runs the random tests with fresh seeds until the time is over. It needs
+// the pinned Node, so explore.mjs starts it.
 
 import { randomInt } from "node:crypto";
-import { runPool } from "./pool.mjs";
+import { readFileSync, rmSync } from "node:fs";
+import { cacheDirectory } from "../programs/install-once.mjs";
 import { findRandomTests } from "./random-tests.mjs";
+import { fromRoot, runVitest } from "./run-vitest.mjs";
 
-const { patterns, minutes, ...options } = JSON.parse(process.argv[2]);
-const files = findRandomTests(patterns);
+const ALL_TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
+/** These files share a seed. A larger group would go on for longer after the time is over. */
+const FILES_PER_RUN = 6;
+const RESULTS = cacheDirectory(`explore-${process.pid}.json`);
+
+const [minutes, ...patterns] = process.argv.slice(2);
+const files = findRandomTests(patterns.length > 0 ? patterns : ALL_TESTS);
 if (files.length === 0) {
   console.error(`No random test matches ${patterns.join(" ")}`);
   console.error("Name test files, or a pattern such as 'FOLDER/**/*.test.ts'.");
   process.exit(2);
 }
-const fullRuns = new Set();
+
+console.log(`${files.length} files have random tests. No file starts after ${minutes} min.`);
+const failures = [];
+const ranAtFullSize = new Set();
+for (const { paths, full } of drawRuns()) {
+  if (performance.now() > minutes * 60_000) break;
+  failures.push(...(await run(paths, full)));
+  if (full) for (const path of paths) ranAtFullSize.add(path);
+}
+
+console.log(`${ranAtFullSize.size} of the ${files.length} files ran at their full size.`);
+for (const failure of failures) printFailure(failure);
+process.exit(failures.length === 0 ? 0 : 1);
 
 /** Each file runs at its small size first, so that a short time reaches all. Full rounds follow, in a random order. */
-function* drawJobs() {
+function* drawRuns() {
   for (let full = false; ; full = true) {
-    const order = files.map((file) => ({ file, seed: randomInt(2, 1e9) }));
-    for (const { file, seed } of order.sort((a, b) => a.seed - b.seed)) {
-      if (performance.now() > minutes * 60_000) return;
-      if (full) fullRuns.add(file);
-      const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
-      const env = { TIDEGATE_TEST_SEED: String(seed), ...size };
-      yield { files: [file], seed, full, env };
+    const left = [...files];
+    while (left.length > 0) {
+      const length = Math.min(left.length, FILES_PER_RUN);
+      const paths = Array.from({ length }, () => left.splice(randomInt(left.length), 1)[0]);
+      yield { paths, full };
     }
   }
 }
 
-console.log(`${files.length} files have random tests. No file starts after ${minutes} min.`);
-const failures = await runPool(drawJobs(), options);
-console.log(`${fullRuns.size} of the ${files.length} files ran at their full size.`);
-for (const { job, name } of failures) {
-  const { seed, full } = job;
-  const [file] = job.files;
-  console.log(`\nFailed: ${name}`);
-  console.log(`Replay: npm ${full ? "run test:release" : "test"} -- --seed ${seed} ${file}`);
-  console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");
-  console.log(`  ${JSON.stringify({ file, test: name, seed, full })}`);
+/** Resolves with the failures, in the form of test/fixtures/failed-seeds.json. */
+async function run(paths, full) {
+  const seed = randomInt(2, 1e9);
+  const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
+  const reporters = ["--reporter=./scripts/testing/reporter.mjs", "--reporter=json"];
+  const options = [...reporters, `--outputFile.json=${RESULTS}`];
+  const code = await runVitest({ paths, options, seed: String(seed) }, { ...process.env, ...size });
+
+  const { testResults } = JSON.parse(readFileSync(RESULTS, "utf8"));
+  rmSync(RESULTS);
+  const failed = testResults.flatMap(({ name, assertionResults }) =>
+    assertionResults
+      .filter(({ status }) => status === "failed")
+      .map(({ title }) => ({ file: fromRoot(name), test: title, seed, full })),
+  );
+
+  // A crash or an unhandled rejection belongs to no test.
+  if (code !== 0 && failed.length === 0) return [{ file: paths.join(" "), seed, full }];
+  return failed;
 }
-process.exit(failures.length === 0 ? 0 : 1);
+
+function printFailure(failure) {
+  const { file, test, seed, full } = failure;
+  console.log(`\nFailed: ${test ?? "an error outside the tests"}`);
+  console.log(`Replay: npm ${full ? "run test:release" : "test"} -- --seed ${seed} ${file}`);
+  if (test === undefined) return;
+
+  console.log("Keep it: mend the fault, and add this to test/fixtures/failed-seeds.json:");
+  console.log(`  ${JSON.stringify(failure)}`);
+}

@@ -1,9 +1,8 @@
 // Chooses the tests of other programs for a change. A name is the beginning of a path in test/outside.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { root } from "../setup/packages.mjs";
-import { findTests } from "./test-arguments.mjs";
 
 const OUTSIDE = "test/outside/";
 
@@ -55,11 +54,19 @@ export const BY_CHANGE = {
 export function chooseOutsideTests(changed) {
   const names = [...ALWAYS, ...changed.flatMap(namesFor)];
   const pages = changed.filter((path) => path.endsWith(".md") && existsSync(join(root, path)));
-  return findTests(OUTSIDE).filter(
+  return findOutsideTests().filter(
     (file) =>
       names.some((name) => file.startsWith(OUTSIDE + name)) ||
       pages.some((page) => read(page).includes(`test=${file}`) || read(file).includes(page)),
   );
+}
+
+export function findOutsideTests(folder = OUTSIDE) {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = posix.join(folder, entry.name);
+    if (entry.isDirectory()) return entry.name === "node_modules" ? [] : findOutsideTests(path);
+    return path.endsWith(".test.ts") ? [path] : [];
+  });
 }
 
 function namesFor(path) {

@@ -9,7 +9,7 @@ import { type RedisCluster, type RedisServer, startRedis } from "./redis-server.
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
 const WORKER = fileURLToPath(new URL("../behaviour/races/worker.ts", import.meta.url));
-const RESOLVER = new URL("../../scripts/testing/resolve-sources.mjs", import.meta.url);
+const RESOLVER = new URL("./resolve-sources.mjs", import.meta.url);
 
 /** Number of racing processes. */
 export const FLEET_SIZE = 8;

@@ -30,13 +30,18 @@ export const PACKAGES: readonly Workspace[] = listPackages();
 /** Their folders. */
 export const PACKAGE_NAMES = PACKAGES.map(({ folder }) => folder);
 
+/** Frameworks that build with Vite would take these for their own. */
+const SET_BY_VITEST = /^(VITEST.*|TEST|MODE|BASE_URL|DEV|PROD|SSR)$/;
+
 /** The environment without the variables that npm, the test runner and CI set for this repository. */
 export const userEnvironment = Object.fromEntries(
   Object.entries(process.env).filter(
     ([name]) =>
       !/^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$|NODE_(?!EXTRA_CA))/.test(
         name,
-      ) && !/^(TIDEGATE|GITHUB)_/.test(name),
+      ) &&
+      !/^(TIDEGATE|GITHUB)_/.test(name) &&
+      !SET_BY_VITEST.test(name),
   ),
 );
 

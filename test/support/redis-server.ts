@@ -23,11 +23,8 @@ export interface RedisServer {
   stop(): Promise<void>;
 }
 
-/**
- * The reason to skip tests that need Redis, or false. They are skipped only if the runner was told to do without Redis.
- */
-export const withoutRedis: string | false =
-  process.env.TIDEGATE_TEST_WITHOUT_REDIS === "1" && "TIDEGATE_TEST_WITHOUT_REDIS=1";
+/** Whether to skip the tests that need Redis. A missing server is an error, unless this variable is set. */
+export const withoutRedis = process.env.TIDEGATE_TEST_WITHOUT_REDIS === "1";
 
 const running = new Set<ChildProcess>();
 process.on("exit", () => {

@@ -352,7 +352,9 @@ test("an untrusted certificate sends the call to the next endpoint", async (t) =
   const server = createServer({ key: pem("key"), cert: pem("certificate") }, () =>
     assert.fail("the call was sent"),
   );
-  t.onTestFinished(() => server.close());
+  t.onTestFinished(() => {
+    server.close();
+  });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const url = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`, (await serve(t)).url];
   for (const options of [{ url }, { url, fetch }])

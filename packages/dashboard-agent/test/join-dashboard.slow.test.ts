@@ -39,7 +39,9 @@ const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =
 async function setUp(t: TestContext) {
   const redis = await startRedis();
   const limiters: Limiter[] = [];
-  t.onTestFinished(() => Promise.all(limiters.map((limiter) => limiter.close())));
+  t.onTestFinished(async () => {
+    await Promise.all(limiters.map((limiter) => limiter.close()));
+  });
   const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
   t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await admin.service.storeAnswers()));

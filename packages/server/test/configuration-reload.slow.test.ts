@@ -21,7 +21,9 @@ async function serve(context: TestContext, directory: string) {
     TIDEGATE_ADMIN_PORT: "0",
   };
   const running = start(["serve"], { directory, environment });
-  context.onTestFinished(() => running.child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    running.child.kill("SIGKILL");
+  });
   const { addresses } = await eventually(() =>
     JSON.parse(/.*"started".*/.exec(running.stderr())![0]),
   );

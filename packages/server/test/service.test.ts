@@ -228,7 +228,9 @@ test("a drain cuts off the calls after its timeout", async (context) => {
 test("the error names a port in use, and the other ports are closed again", async (context) => {
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
-  context.onTestFinished(() => taken.close());
+  context.onTestFinished(() => {
+    taken.close();
+  });
   const { port } = taken.address() as { port: number };
   for (const field of ["http", "grpc", "admin"] as const) {
     const store = createManualStore();

@@ -31,7 +31,7 @@ async function run(setting: Setting, policy: ConfigurationOptions): Promise<Conf
 const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "1h", unit });
 const allowed = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.allowedUnits);
 
-test("a warning about the requests comes once, not for each node", async (context) => {
+test("a warning about the requests comes once, not for each node", async () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
   await run({ duration: "1s", traffic }, { limits: [perHour(10)] });

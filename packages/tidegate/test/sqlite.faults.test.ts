@@ -50,7 +50,9 @@ async function startWriter(context: TestContext, file: string) {
     console.log("locked");
     process.stdin.on("data", () => database);`;
   const writer = spawn(process.execPath, ["--eval", program, file]);
-  context.onTestFinished(() => writer.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    writer.kill("SIGKILL");
+  });
   await once(writer.stdout, "data");
   return writer;
 }

@@ -87,7 +87,9 @@ describe("any client", { skip: withoutRedis }, () => {
 
   test("each shard behind send gets the script's text once: at the start, and after it lost it", async (t) => {
     const shards = await Promise.all([startRedis(), startRedis(), startRedis()]);
-    t.onTestFinished(() => Promise.all(shards.map((shard) => shard.stop())));
+    t.onTestFinished(async () => {
+      await Promise.all(shards.map((shard) => shard.stop()));
+    });
     let texts: number[] = [];
     const { limiter } = open(t, {
       send(command, args) {

@@ -25,7 +25,9 @@ async function startScene(t: TestContext) {
   t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
-  t.onTestFinished(() => Promise.all([proxy.stop(), redis.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([proxy.stop(), redis.stop()]);
+  });
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   return {
     proxy,
@@ -90,7 +92,9 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     const app = express().set("env", "test").use(limit);
     app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
     const { url, close } = await listen(app);
-    t.onTestFinished(() => Promise.all([close(), store.shutdown()]));
+    t.onTestFinished(async () => {
+      await Promise.all([close(), store.shutdown()]);
+    });
     /** Sends a request, and waits until its hit is removed. */
     async function skipped(path: string) {
       mock.resetCalls();
@@ -154,7 +158,9 @@ export function fastifyContract(
   async function create(t: TestContext, options: DropInOptions, settings: object) {
     const store = fastifyRateLimitStore(options);
     const app = fastify({ forceCloseConnections: true });
-    t.onTestFinished(() => Promise.all([app.close(), store.close()]));
+    t.onTestFinished(async () => {
+      await Promise.all([app.close(), store.close()]);
+    });
     await app.register(plugin, { timeWindow: "1 hour", keyGenerator: userOf, store, ...settings });
     return { app };
   }

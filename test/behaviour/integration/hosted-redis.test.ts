@@ -62,7 +62,9 @@ async function routeByName(t: TestContext, port: number): Promise<number> {
       socket.once("data", () => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
     else socket.pipe(connect(port, "127.0.0.1").on("error", () => socket.destroy())).pipe(socket);
   }).listen(0, "127.0.0.1");
-  t.onTestFinished(() => proxy.close());
+  t.onTestFinished(() => {
+    proxy.close();
+  });
   await once(proxy, "listening");
   return (proxy.address() as AddressInfo).port;
 }

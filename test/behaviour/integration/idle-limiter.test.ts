@@ -16,7 +16,9 @@ import { describe, type TestContext, test } from "vitest";
 async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
   const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];
   const child = spawn(process.execPath, [...program, ...args], { timeout: 60_000 });
-  t.onTestFinished(() => child.kill());
+  t.onTestFinished(() => {
+    child.kill();
+  });
   const exit = once(child, "exit");
   await Promise.race([once(child.stdout, "data"), exit]);
   await meanwhile?.();

@@ -99,12 +99,12 @@ export function outageContract(
       policies: { login: { limits: [tokenBucket({ capacity: 5, refill: "1/d" })], timeout: 100 } },
       telemetry: { onWarning() {} },
     });
-    t.onTestFinished(() =>
-      limiter
+    t.onTestFinished(async () => {
+      await limiter
         .close()
         .then(close)
-        .finally(() => Promise.all([proxy.stop(), stop()])),
-    );
+        .finally(() => Promise.all([proxy.stop(), stop()]));
+    });
     const request = { policy: "login", key: "ann" };
     const remaining = () =>
       eventually(async () => {

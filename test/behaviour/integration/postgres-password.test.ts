@@ -12,10 +12,14 @@ const ASK_FOR_PASSWORD = Buffer.from([82, 0, 0, 0, 8, 0, 0, 0, 3]);
 test("a password that cannot be fetched is an outage, although fetch throws a TypeError", async (t) => {
   const server = createServer((socket) => {
     socket.on("error", () => {}).once("data", () => socket.write(ASK_FOR_PASSWORD));
-    t.onTestFinished(() => socket.destroy());
+    t.onTestFinished(() => {
+      socket.destroy();
+    });
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  t.onTestFinished(() => server.close());
+  t.onTestFinished(() => {
+    server.close();
+  });
   const { address: host, port } = server.address() as AddressInfo;
   const password = () => Promise.reject(new TypeError("fetch failed"));
   const limiter = createLimiter({

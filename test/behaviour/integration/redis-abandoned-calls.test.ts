@@ -66,7 +66,9 @@ async function startRelay(t: TestContext, targetPort: number) {
     client.on("close", () => target.destroy());
     client.pipe(target).pipe(client);
   });
-  t.onTestFinished(() => relay.close());
+  t.onTestFinished(() => {
+    relay.close();
+  });
 
   await once(relay.listen(0, "127.0.0.1"), "listening");
   return { port: (relay.address() as AddressInfo).port, errorCodes };

@@ -61,7 +61,9 @@ async function sourceOf(limiter: Limiter, key = "k"): Promise<string> {
 describe("replicas: 1", { skip: withoutRedis }, () => {
   test("a replica has every count before the check is answered", async (context) => {
     const { master, replica } = await startPair();
-    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
+    context.onTestFinished(async () => {
+      await Promise.all([master.stop(), replica.stop()]);
+    });
     const limiter = open({ url: master.url });
     context.onTestFinished(() => limiter.close());
     const name = redisKey("tidegate", "api", "k");
@@ -76,7 +78,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
 
   test("a busy tick stays one call, because a second would wait behind the WAIT of the first", async (context) => {
     const { master, replica } = await startPair();
-    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
+    context.onTestFinished(async () => {
+      await Promise.all([master.stop(), replica.stop()]);
+    });
     const sent = vi.spyOn(master.client, "sendCommand").mock;
     const limiter = open({ client: master.client });
     context.onTestFinished(() => limiter.close());
@@ -106,7 +110,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       tags: "long",
     }, async (context) => {
       const { master, replica } = await startPair();
-      context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
+      context.onTestFinished(async () => {
+        await Promise.all([master.stop(), replica.stop()]);
+      });
       const { options, end } = await connect(master);
       const limiter = open(options);
       context.onTestFinished(() => limiter.close().then(end));
@@ -127,7 +133,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   // A new connection has written nothing, so Redis 8 and Valkey would confirm at once.
   test("ioredis does not repeat a WAIT on a new connection", async (context) => {
     const { master, replica } = await startPair();
-    context.onTestFinished(() => Promise.all([master.stop(), replica.stop()]));
+    context.onTestFinished(async () => {
+      await Promise.all([master.stop(), replica.stop()]);
+    });
     const { options, end } = await clients.ioredis(master);
     const limiter = open(options);
     context.onTestFinished(() => limiter.close().then(end));
@@ -196,7 +204,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
 
     // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
     const others = Array.from({ length: 16 }, () => open({ url: cluster.url }));
-    context.onTestFinished(() => Promise.all(others.map((other) => other.close())));
+    context.onTestFinished(async () => {
+      await Promise.all(others.map((other) => other.close()));
+    });
     for (const other of others)
       await eventually(async () => assert.equal(await sourceOf(other, probes[0]), "store"));
     const key = ofFirst.pop()!;

@@ -64,7 +64,9 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
       const policies = patient({ api: { ...quota, onStoreFailure } });
       return createLimiter({ store, coordination, policies, telemetry: { onWarning() {} } });
     });
-    context.onTestFinished(() => Promise.all(limiters.map((one) => one.close())));
+    context.onTestFinished(async () => {
+      await Promise.all(limiters.map((one) => one.close()));
+    });
     const request = { policy: "api", key: "k" };
     for (const limiter of limiters) {
       await limiter.check({ ...request, cost: 10_000 });

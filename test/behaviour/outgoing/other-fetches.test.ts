@@ -27,7 +27,7 @@ const nodeFetch =
     return { status, ok: status === 200, headers: new Headers(), body, text: () => text(body) };
   };
 
-test("both can replace the global fetch, also one around the other", async (t) => {
+test("both can replace the global fetch, also one around the other", async () => {
   const limiter = open();
   const native = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response(ANSWER));
   globalThis.fetch = limitFetch({ limiter, ...KEY, maxWait: 0 });

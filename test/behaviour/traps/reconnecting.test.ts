@@ -168,7 +168,9 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     context.onTestFinished(
       followSentinels(client, address, timer, ({ message }) => warnings.push(message)),
     );
-    context.onTestFinished(() => Promise.all([proxy.stop(), server.stop()]));
+    context.onTestFinished(async () => {
+      await Promise.all([proxy.stop(), server.stop()]);
+    });
     const isSubscribed = async () =>
       assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
     await eventually(isSubscribed);

@@ -79,7 +79,9 @@ test(
           .writeHead(request.url === "/ok" ? 200 : 429, { "retry-after": calls.at(-1) })
           .end();
       }).listen(0, "127.0.0.1");
-      t.onTestFinished(() => api.close());
+      t.onTestFinished(() => {
+        api.close();
+      });
       await once(api, "listening");
       const url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`;
 

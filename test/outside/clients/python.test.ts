@@ -87,7 +87,9 @@ describe("the Python client", { concurrent: true }, () => {
       cwd: import.meta.dirname,
       env,
     });
-    t.onTestFinished(() => server.kill());
+    t.onTestFinished(() => {
+      server.kill();
+    });
     let log = "";
     server.stderr.on("data", (text) => (log += text));
     await eventually(() => assert.match(log, /Listening/));

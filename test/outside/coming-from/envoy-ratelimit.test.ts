@@ -81,7 +81,9 @@ async function startBoth(t: TestContext) {
     DEBUG_PORT,
   };
   const original = spawn("service_cmd", { env, stdio: "ignore" });
-  t.onTestFinished(() => original.kill("SIGKILL"));
+  t.onTestFinished(() => {
+    original.kill("SIGKILL");
+  });
   const urls = [`http://127.0.0.1:${PORT}`, own.url("http")];
   const health = () => inTurn(urls, async (url) => (await fetch(`${url}/healthcheck`)).status);
   await eventually(async () => assert.deepEqual(await health(), [200, 200]));

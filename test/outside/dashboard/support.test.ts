@@ -82,7 +82,9 @@ async function watch(t: TestContext, port: number, ...args: string[]) {
     await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
     return await openDashboard(t, { adminPort });
   } finally {
-    t.onTestFinished(() => child.kill());
+    t.onTestFinished(() => {
+      child.kill();
+    });
   }
 }
 

@@ -93,7 +93,9 @@ async function run(command: readonly string[], options?: ContainerOptions) {
 /** Starts a service and waits for its health check. */
 async function serve(t: TestContext, options?: ContainerOptions) {
   const service = await startContainer(image, undefined, options);
-  t.onTestFinished(() => service.stop());
+  t.onTestFinished(async () => {
+    await service.stop();
+  });
   const check = async () => {
     const { code, output } = await run(image.healthCheck, options);
     assert.equal(code, 0, output);
@@ -204,7 +206,9 @@ async function startDns(t: TestContext): Promise<void> {
   });
   server.bind(53, "127.0.0.1");
   await once(server, "listening");
-  t.onTestFinished(() => server.close());
+  t.onTestFinished(() => {
+    server.close();
+  });
 }
 
 test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", async (t) => {
@@ -283,7 +287,9 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
   // Kubernetes replaces the entry point by the command. Compose appends the command to it.
   for (const command of [container.command, [image.process.args[0], ...container.command]]) {
     const service = await startContainer(asNobody, command, options);
-    t.onTestFinished(() => service.stop());
+    t.onTestFinished(async () => {
+      await service.stop();
+    });
     await eventually(async () => {
       assert.equal(await (await fetch(`http://127.0.0.1:${port}${path}`)).text(), "OK");
       const descriptors = [{ entries: [{ key: "user", value: "ann" }] }];

@@ -57,7 +57,9 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
   tags: "release",
 }, async (context) => {
   const [terminal, redis] = [new Terminal(), await startRedis()];
-  context.onTestFinished(() => Promise.all([terminal.stop(), redis.stop()]));
+  context.onTestFinished(async () => {
+    await Promise.all([terminal.stop(), redis.stop()]);
+  });
   await redis.client.config("SET", "requirepass", "hunter2");
   const url = `redis://:hunter2@127.0.0.1:${redis.port}`;
   const upgrade = `helm upgrade --install tidegate deploy/helm --set counts.redisUrl=${url}`;

@@ -152,7 +152,9 @@ export class ReplayedCluster {
   #spawn(command: string, args: string[], env: NodeJS.ProcessEnv): ChildProcess {
     const child = spawn(command, args, { env, stdio: ["ignore", "ignore", "pipe"] });
     child.stderr.on("data", (text) => (this.log += text));
-    this.#context.onTestFinished(() => child.kill("SIGKILL"));
+    this.#context.onTestFinished(() => {
+      child.kill("SIGKILL");
+    });
     return child;
   }
 }

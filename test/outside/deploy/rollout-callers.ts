@@ -98,7 +98,9 @@ export async function grpcGo(context: TestContext, cluster: ReplayedCluster): Pr
   );
   const { path, requestSerialize, responseDeserialize } = METHODS.CheckLimit!;
   const child = spawn(program, [targetOf(cluster), path]);
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   child.stdin.on("error", () => undefined);
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   return async (key) => {

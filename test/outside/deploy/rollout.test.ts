@@ -16,7 +16,9 @@ const BALANCED = ["grpc-js", "grpc-go", "http"];
 async function start(context: TestContext, store: string) {
   const redis = store === "Redis" ? await startRedis() : undefined;
   const drivers = startDrivers();
-  context.onTestFinished(() => Promise.all([redis, ...drivers].map((running) => running?.stop())));
+  context.onTestFinished(async () => {
+    await Promise.all([redis, ...drivers].map((running) => running?.stop()));
+  });
   const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
   const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
   const config = {

@@ -44,7 +44,9 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
     localFallback,
     initialPolicies: { remote: { limits } },
   });
-  t.onTestFinished(() => Promise.all([limiter.close(), client.close()]));
+  t.onTestFinished(async () => {
+    await Promise.all([limiter.close(), client.close()]);
+  });
   return async () => {
     for (const policy of ["central", "hybrid", "gossip"] as const)
       await limiter.check({ policy, key: "ada" });

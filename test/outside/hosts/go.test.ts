@@ -32,7 +32,9 @@ test("net/http", async (t) => {
   const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
     env: { ...variables, TMPDIR: uploads },
   });
-  t.onTestFinished(() => app.kill("SIGKILL"));
+  t.onTestFinished(() => {
+    app.kill("SIGKILL");
+  });
   let log = "";
   app.stderr.on("data", (text) => (log += text));
   const urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);

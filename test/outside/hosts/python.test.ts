@@ -93,7 +93,9 @@ for (const { name, program, directory } of PYTHONS)
       const port = await freePort();
       const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
       const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
-      t.onTestFinished(() => process.kill(-child.pid!, "SIGKILL"));
+      t.onTestFinished(() => {
+        process.kill(-child.pid!, "SIGKILL");
+      });
       await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
       return `http://127.0.0.1:${port}`;
     };

@@ -79,7 +79,9 @@ async function holdToCount(context: TestContext, program: string, file: string) 
   };
   let before = { charged: await charged(), counted: await counted() };
   const child = spawn(program, [file], { env, stdio: ["pipe", "pipe", "inherit"] });
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   const exited = once(child, "exit");
   for await (const line of createInterface(child.stdout)) {
     const { name, error } = JSON.parse(line);

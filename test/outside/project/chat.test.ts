@@ -20,7 +20,9 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
     "0",
   ];
   const server = spawn(process.execPath, args, { cwd: ROOT, stdio: ["ignore", "pipe", "inherit"] });
-  t.onTestFinished(() => server.kill("SIGKILL"));
+  t.onTestFinished(() => {
+    server.kill("SIGKILL");
+  });
   const url = String(await once(server.stdout, "data")).trim();
   const errors: Error[] = [];
   async function join(name: string) {

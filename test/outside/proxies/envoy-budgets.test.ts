@@ -72,7 +72,9 @@ async function startBoth(t: TestContext) {
   const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
   const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
   const original = spawn("service_cmd", ["--an-argument"], { env, stdio: "ignore" });
-  t.onTestFinished(() => original.kill("SIGKILL"));
+  t.onTestFinished(() => {
+    original.kill("SIGKILL");
+  });
   const own = await startRatelimit(t, "", variables, ["/bin/ratelimit", "--an-argument"]);
   await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
   const ports = [Number(GRPC_PORT), own.addresses.grpc.port];

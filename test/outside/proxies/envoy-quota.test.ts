@@ -57,7 +57,9 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   const envoys = await Promise.all(
     [ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)),
   );
-  context.onTestFinished(() => Promise.all([...envoys, ...nodes].map((one) => one.stop())));
+  context.onTestFinished(async () => {
+    await Promise.all([...envoys, ...nodes].map((one) => one.stop()));
+  });
   const [first, survivor] = [envoys[0]!, nodes[1]!];
   const total = async (name: string) =>
     (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));

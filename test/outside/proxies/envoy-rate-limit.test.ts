@@ -207,9 +207,9 @@ test("limits apply again after the service was frozen or killed, and while Redis
   // The address stays, although the second process has another port.
   const address = await startFaultProxy({ target: service.grpcPort });
   const envoy = await startProxy(address.port, "1.5s");
-  context.onTestFinished(() =>
-    Promise.all([envoy, address, service, redis].map((one) => one.stop())),
-  );
+  context.onTestFinished(async () => {
+    await Promise.all([envoy, address, service, redis].map((one) => one.stop()));
+  });
   const until = (user: string, paths: string, expected: string) =>
     eventually(async () => assert.equal(await send(envoy, user, paths), expected));
   // One unit is left only if Redis has decided.
@@ -235,7 +235,9 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
   );
   const service = await startTidegate(yaml);
   const envoy = await startProxy(service.grpcPort);
-  context.onTestFinished(() => Promise.all([envoy, service, redis].map((one) => one.stop())));
+  context.onTestFinished(async () => {
+    await Promise.all([envoy, service, redis].map((one) => one.stop()));
+  });
   await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
   for (const [user, limit] of [
     ["eve", 3],
@@ -261,7 +263,9 @@ test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   const local = code.replace("0.0.0.0", "127.0.0.1").replace(/redis:\S+/, "memory");
   const service = await startTidegate(local.replace("ratelimit/config", join(directory, "config")));
   const envoy = await startProxy(service.grpcPort);
-  context.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
+  context.onTestFinished(async () => {
+    await Promise.all([envoy.stop(), service.stop()]);
+  });
   assert.equal(await send(envoy, "ann", "/ / /"), "200 1, 200 0, 429 0");
   assert.equal(await send(envoy, "bob", "/ /plan"), "200 -, 200 1");
 });
@@ -279,7 +283,9 @@ test("the files and the command of the page give a 429, and requests pass withou
   const withPorts = (text: string) =>
     text.replace(/\b(3000|8000|8081)\b/g, (port) => String(ports[port]));
   const kill = spawnEnvoy(withPorts(block("# envoy.yaml")).replaceAll("0.25s", "60s"));
-  context.onTestFinished(() => Promise.all([kill(), service.stop(), app.close()]));
+  context.onTestFinished(async () => {
+    await Promise.all([kill(), service.stop(), app.close()]);
+  });
   const run = async (command: string) =>
     (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
   await eventually(() => run(": < /dev/tcp/127.0.0.1/8000"));
@@ -326,7 +332,9 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
 test("the page's limit of requests holds beside its budget, also in parallel and without a cost", async (t) => {
   const service = await startTidegate(block("policies:\n  chat-requests"));
   const envoy = await startProxy(service.grpcPort);
-  t.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([envoy.stop(), service.stop()]);
+  });
   for (const [user, path] of [
     ["ann", "/chat?x-tokens=5"],
     ["bob", "/chat"],
@@ -339,7 +347,9 @@ test("the page's limit of requests holds beside its budget, also in parallel and
 test("the page's rule for a path counts all queries together", async (t) => {
   const service = await startTidegate(block("policies:\n  users"));
   const envoy = await startProxy(service.grpcPort);
-  t.onTestFinished(() => Promise.all([envoy.stop(), service.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([envoy.stop(), service.stop()]);
+  });
   const answers = await send(envoy, "ann", "/login /login?a /login?b /login/ /login?c /login?d");
   assert.equal(answers, "200 4, 200 3, 200 2, 200 1, 200 0, 429 0");
 });
@@ -354,7 +364,9 @@ test("under Istio's timeout, a short pause of Redis fails no request; and a miss
   };
   const service = await startRatelimit(t, rules, variables);
   const envoy = await startProxy(service.addresses.grpc.port, "10s");
-  t.onTestFinished(() => Promise.all([envoy.stop(), redis.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([envoy.stop(), redis.stop()]);
+  });
   await eventually(async () => assert.match(await send(envoy, "ann", "/"), /^200/));
   await redis.client.client("PAUSE", 300);
   const { status, headers } = await fetch(envoy.url, {

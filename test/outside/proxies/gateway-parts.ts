@@ -22,7 +22,9 @@ export async function startXdsServer(context: TestContext, port: number) {
   execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
   const args = [`127.0.0.1:${port}`, "envoy-ratelimit", ca, cert, key];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const next = async () => (await lines.next()).value ?? "the server has ended";
   assert.equal(await next(), "listening");

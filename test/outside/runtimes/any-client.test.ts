@@ -64,7 +64,9 @@ async function startServers(t: TestContext, behind: Setup["behind"]) {
   const proxyOf = async (server: RedisServer) => {
     const front = behind === "rest" ? await startRestFront(server) : undefined;
     const proxy = await startFaultProxy({ target: (front ?? server).port });
-    t.onTestFinished(() => Promise.all([proxy.stop(), front?.stop(), server.stop()]));
+    t.onTestFinished(async () => {
+      await Promise.all([proxy.stop(), front?.stop(), server.stop()]);
+    });
     await server.client.config("SET", "cluster-announce-port", proxy.port);
     // Otherwise the store warns, because some counts last a day.
     await server.client.config("SET", "appendonly", "yes");

@@ -49,7 +49,9 @@ export async function serve(t: TestContext, program: string, args: (port: number
     stdio: ["ignore", "ignore", "inherit"],
   });
   // After SIGKILL, the processes that wrangler has started would stay.
-  t.onTestFinished(() => child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL"));
+  t.onTestFinished(() => {
+    child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL");
+  });
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
     fetch(url + path, { headers: { "cf-connecting-ip": address } });

@@ -186,7 +186,9 @@ test("a placeholder from a function or PGPASSWORD is rejected, even if the serve
   };
   await eventually(() => isRejected({ ...login, password: async () => placeholder }));
   process.env.PGPASSWORD = placeholder;
-  context.onTestFinished(() => delete process.env.PGPASSWORD);
+  context.onTestFinished(() => {
+    delete process.env.PGPASSWORD;
+  });
   await isRejected(login);
 });
 
@@ -267,7 +269,9 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
     SELECT 'filler' || n, repeat('x', 1000), 1e12 FROM generate_series(1, 20000) n`);
   // Nobody reads its output, so it stays in the middle of the table.
   const dump = spawn("pg_dump", [server.url, "--table", "tidegate.counts"]);
-  context.onTestFinished(() => dump.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    dump.kill("SIGKILL");
+  });
   const copies = async () =>
     (await server.query("SELECT FROM pg_stat_activity WHERE query LIKE 'COPY%'")).length;
   await eventually(async () => assert.equal(await copies(), 1));

@@ -85,7 +85,9 @@ for (const version of ["1.6.34", "1.7.0"]) {
         res.set("retry-after", response.headers.get("x-retry-after")).sendStatus(response.status);
       });
       const { url, close } = await listen(app);
-      t.onTestFinished(() => Promise.all([close(), customStorage.close()]));
+      t.onTestFinished(async () => {
+        await Promise.all([close(), customStorage.close()]);
+      });
       return url;
     });
   });

@@ -26,7 +26,9 @@ for (const [tracer, name] of Object.entries(TRACERS)) {
         "policies: { api: { limits: [{ algorithm: fixed-window, limit: 99, window: 1s }] } }",
       ),
     ]);
-    t.onTestFinished(() => Promise.all([redis.stop(), postgres.stop(), service.stop()]));
+    t.onTestFinished(async () => {
+      await Promise.all([redis.stop(), postgres.stop(), service.stop()]);
+    });
     const serviceUrl = `http://127.0.0.1:${service.httpPort}`;
     const { stdout } = await promisify(execFile)(process.execPath, [
       "--conditions=@tidegate/source",

@@ -46,7 +46,7 @@ async function answerOf(
   return [outcome.status, result.remainingPoints, count, Math.round(result.msBeforeNext / unitMs)];
 }
 
-test("in memory, it answers as the original does", async (t) => {
+test("in memory, it answers as the original does", async () => {
   vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: START_MS });
   const property = fc.property(OPTIONS, STEPS, async (options, steps) => {
     const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
@@ -71,7 +71,9 @@ test("an option that it lacks is rejected", async () => {
 test("on Redis", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
   const storeClient = new Redis(redis.url, { retryStrategy: () => null }).on("error", () => {});
-  t.onTestFinished(() => Promise.all([closeRateLimiters(), redis.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([closeRateLimiters(), redis.stop()]);
+  });
 
   await t.test("a burst gets only its points, and a new count starts after the block", async () => {
     const logins = createRateLimiter({

@@ -49,7 +49,9 @@ test("the id of a denial leads to its key", () =>
 test("the service sends spans to the collector", { tags: "long" }, (t) =>
   followPage("docs/monitoring.md", async (terminal, block) => {
     const collector = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
-    t.onTestFinished(() => collector.close());
+    t.onTestFinished(() => {
+      collector.close();
+    });
     await once(collector, "listening");
     const address = `127.0.0.1:${(collector.address() as AddressInfo).port}`;
     await terminal.start(block("TIDEGATE_TRACING_URL").replace("collector:4318", address));

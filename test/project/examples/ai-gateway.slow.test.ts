@@ -193,7 +193,9 @@ async function startProcess(context: TestContext) {
   const redis = await startRedis();
   const args = ["--conditions=@tidegate/source", "examples/ai-gateway/server.ts", "0"];
   const child = spawn(process.execPath, args, { env: { REDIS_URL: redis.url } });
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   context.onTestFinished(() => redis.stop());
   const url = /http:\S+\d/.exec(String(await once(child.stdout, "data")))![0];
   return { redis, child, url };

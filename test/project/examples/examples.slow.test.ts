@@ -16,7 +16,9 @@ interface Started {
 function start(context: TestContext, name: string, ...args: readonly string[]): Started {
   const file = fileURLToPath(new URL(`../../../examples/${name}.ts`, import.meta.url));
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", file, ...args]);
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   const said = { stdout: "", stderr: "" };
   for (const stream of ["stdout", "stderr"] as const) {
     child[stream].setEncoding("utf8").on("data", (text: string) => {

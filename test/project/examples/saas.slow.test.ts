@@ -36,7 +36,9 @@ async function open(context: TestContext) {
     clock,
   });
   const server = saas.app.listen(0, "127.0.0.1");
-  context.onTestFinished(() => server.close());
+  context.onTestFinished(() => {
+    server.close();
+  });
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return { ...saas, ...visit(url, "a"), url, clock, ada, mails };
@@ -99,7 +101,9 @@ test("the customer comes from the login, and from no other header", async (conte
 
 test("the server starts without a Redis", { tags: "long" }, async (context) => {
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0"]);
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (output += text));
   const [, url, token] = await eventually(
@@ -116,7 +120,9 @@ test("on Redis, the page shows the true count, or none during an outage", {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", SERVER, "0", redis.url]);
-  context.onTestFinished(() => child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    child.kill("SIGKILL");
+  });
   let said = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (text) => (said += text));
   const [, url, token] = await eventually(

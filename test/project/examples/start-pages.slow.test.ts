@@ -24,7 +24,9 @@ for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
       cwd: ROOT,
       stdio: ["ignore", "ignore", "inherit"],
     });
-    t.onTestFinished(() => server.kill("SIGKILL"));
+    t.onTestFinished(() => {
+      server.kill("SIGKILL");
+    });
     for (const expected of [200, 200, 200, 429]) {
       const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));
       assert.deepEqual(

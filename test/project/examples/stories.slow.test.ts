@@ -38,7 +38,9 @@ test("without a name, the examples are listed", async () => {
 
 test("an example starts its own Redis, which ends when the terminal closes", async (t) => {
   const script = spawn(process.execPath, [`${ROOT}scripts/example.mjs`, "noisy-neighbour"]);
-  t.onTestFinished(() => script.kill());
+  t.onTestFinished(() => {
+    script.kill();
+  });
   let output = "";
   for (const stream of [script.stdout, script.stderr])
     stream.on("data", (text) => (output += text));

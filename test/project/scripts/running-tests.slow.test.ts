@@ -17,7 +17,9 @@ function start(context: TestContext, folder: string, args: readonly string[]) {
   const child = spawn(process.execPath, [join(ROOT, "scripts/test.mjs"), ...args], {
     cwd: join(ROOT, folder),
   });
-  context.onTestFinished(() => child.kill());
+  context.onTestFinished(() => {
+    child.kill();
+  });
   // The streams close only once all processes below the script have ended too.
   const run = { child, output: "", closed: once(child, "close") };
   for (const stream of [child.stdout, child.stderr])

@@ -217,7 +217,9 @@ describe("npm start", () => {
 
   test("it prints how to call the service, also without a terminal", async (t) => {
     const { child, output } = await start();
-    t.onTestFinished(() => child.kill());
+    t.onTestFinished(() => {
+      child.kill();
+    });
     await eventually(() => assert.match(output(), /is listening.*curl /s));
   });
 

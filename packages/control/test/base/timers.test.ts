@@ -47,7 +47,7 @@ test("a scrape under overload does not take a tick for each metric", async () =>
   assert.equal(timers.ticks, 3);
 });
 
-test("an aligned timer runs once at each multiple of the wall clock, also if it fires early", (t) => {
+test("an aligned timer runs once at each multiple of the wall clock, also if it fires early", () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let wallMs = 47_000;
   vi.spyOn(Date, "now").mockImplementation(() => wallMs);

@@ -22,7 +22,9 @@ const age = (script: string) => script.replace("uptime or ''", "uptime .. '999'"
 
 async function startBoth(t: TestContext) {
   const both = await Promise.all([startRedis(), startRedis()]);
-  t.onTestFinished(() => Promise.all(both.map((server) => server.stop())));
+  t.onTestFinished(async () => {
+    await Promise.all(both.map((server) => server.stop()));
+  });
   return both;
 }
 

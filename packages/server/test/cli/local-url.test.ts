@@ -47,7 +47,9 @@ test("serve --port prints the variables for other commands, and names the option
   tags: "long",
 }, async (t) => {
   const { child, stdout } = start(["serve", "--port", "0", "--banner"]);
-  t.onTestFinished(() => child.kill());
+  t.onTestFinished(() => {
+    child.kill();
+  });
   const line = await eventually(() => /export (.+)\n/.exec(stdout())![1]!);
   const variables = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
   for (const command of ["check api eve", "explain api eve", "ready"])

@@ -37,7 +37,9 @@ export async function startRatelimit(
     ...variables,
   };
   const running = start(args, { directory, environment });
-  context.onTestFinished(() => running.child.kill("SIGKILL"));
+  context.onTestFinished(() => {
+    running.child.kill("SIGKILL");
+  });
   const addresses: Record<
     "http" | "grpc" | "admin" | "prometheus",
     { host: string; port: number }

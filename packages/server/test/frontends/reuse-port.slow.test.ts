@@ -90,7 +90,9 @@ async function startTwo(context: TestContext) {
   const serve = (port: number) => {
     const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
     const running = start(["serve"], { directory, environment });
-    context.onTestFinished(() => running.child.kill("SIGKILL"));
+    context.onTestFinished(() => {
+      running.child.kill("SIGKILL");
+    });
     const ready = async () => (await runHere(["ready"], environment, directory)).code === 0;
     const decided = async () => {
       const { text } = await createHttpClient(port)("GET", "/metrics");

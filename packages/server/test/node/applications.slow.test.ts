@@ -19,7 +19,9 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   const redis = await startRedis();
   const { url, client } = redis;
   const closers: (() => unknown)[] = [];
-  t.onTestFinished(() => Promise.all(closers.map((close) => close())));
+  t.onTestFinished(async () => {
+    await Promise.all(closers.map((close) => close()));
+  });
   const node = await startNode(t, { store: url, applications: true, policies: {}, ...settings });
   t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await node.service.storeAnswers()));
@@ -310,7 +312,9 @@ test("a process with another secret for the history reports that", {
   await eventually(async () =>
     assert.doesNotMatch((await redis.client.get(`${ADMIN}:history-settings`))!, /secret/),
   );
-  t.onTestFinished(() => delete process.env.TIDEGATE_HISTORY_SECRET);
+  t.onTestFinished(() => {
+    delete process.env.TIDEGATE_HISTORY_SECRET;
+  });
   for (const given of [secret, "the secret of somebody else"]) {
     process.env.TIDEGATE_HISTORY_SECRET = given;
     await join({ telemetry: { onWarning() {} } });

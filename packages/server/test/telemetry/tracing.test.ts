@@ -34,7 +34,9 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
     { tracing: { url: tracingUrl }, ...settings },
     { timers, ...ports },
   );
-  context.onTestFinished(() => server.close());
+  context.onTestFinished(() => {
+    server.close();
+  });
   /** Stops the service, and returns its spans with their attributes as fields. */
   const spans = async () => {
     started.grpc.close();

@@ -140,7 +140,7 @@ describe("ws", () => {
     assert.equal(String((await once(open({}, "typing"), "message"))[0]), "later");
   });
 
-  it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async (t) => {
+  it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async () => {
     const socket = Object.assign(new EventEmitter(), { close: vi.fn() });
     const sizes: number[] = [];
     const { limiter } = createSetup();

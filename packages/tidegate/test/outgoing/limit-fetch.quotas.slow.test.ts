@@ -162,7 +162,7 @@ for (const [name, status, fields, pauseMs] of [
   ["a 503 with a wait", 503, { "Retry-After": 30 }, 30_000],
   ["a bare 503", 503, {}, 0],
 ] as const)
-  test(`${name} pauses for ${pauseMs} ms`, async (t) => {
+  test(`${name} pauses for ${pauseMs} ms`, async () => {
     vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
     const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
     const key = { policy: "api", key: "us" } as const;

@@ -45,7 +45,9 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
 test("the shared values of an earlier version in the process are left alone", (context) => {
   const earlier = Symbol.for("tidegate.example");
   Reflect.set(globalThis, earlier, "another shape");
-  context.onTestFinished(() => Reflect.deleteProperty(globalThis, earlier));
+  context.onTestFinished(() => {
+    Reflect.deleteProperty(globalThis, earlier);
+  });
   assert.equal(
     sharedByCopies("example", () => "this shape"),
     "this shape",

@@ -41,7 +41,7 @@ test("onWarning receives an outage and its end", async () => {
   assert.deepEqual(log.codes, ["TIDEGATE_STORE_UNAVAILABLE", "TIDEGATE_STORE_BACK"]);
 });
 
-test("onDecision and onThreshold keep the process warnings, and onCircuitChange replaces them", async (t) => {
+test("onDecision and onThreshold keep the process warnings, and onCircuitChange replaces them", async () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await runOutage({ onCircuitChange() {} });
   assert.equal(mock.calls.length, 0);

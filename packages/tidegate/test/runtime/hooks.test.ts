@@ -21,7 +21,7 @@ const FAILURES = {
 };
 
 for (const [kind, fail] of Object.entries(FAILURES)) {
-  test(`a hook that ${kind} is reported once, and the requests are decided`, async (t) => {
+  test(`a hook that ${kind} is reported once, and the requests are decided`, async () => {
     vi.useFakeTimers({ toFake: ["Date"], now: 0 });
     const warnings: Warning[] = [];
     const limiter = createLimiter({
@@ -65,7 +65,7 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
     });
   }
 
-  test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async (t) => {
+  test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async () => {
     const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const limiter = createLimiter<string>({ policies });
     const send = async (more: object) =>

@@ -83,7 +83,7 @@ test("durations include the time that the machine sleeps, but no change of the w
 });
 
 for (const isCreatedFirst of [true, false]) {
-  test(`follows fake timers that begin ${isCreatedFirst ? "after" : "before"} it, and outlasts them`, async (t) => {
+  test(`follows fake timers that begin ${isCreatedFirst ? "after" : "before"} it, and outlasts them`, async () => {
     const first = createSystemClock();
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     const clock = isCreatedFirst ? first : createSystemClock();

@@ -9,7 +9,7 @@ import { settled } from "../support/manual-timer.ts";
 
 const DAY_MS = 86_400_000;
 
-test("runs a callback once after its delay, unless it is cancelled", (t) => {
+test("runs a callback once after its delay, unless it is cancelled", () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let runs = 0;
   const count = () => {
@@ -27,7 +27,7 @@ test("runs a callback once after its delay, unless it is cancelled", (t) => {
   assert.equal(runs, 1);
 });
 
-test("supports delays longer than the maximum of setTimeout, 25 days", (t) => {
+test("supports delays longer than the maximum of setTimeout, 25 days", () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const longestMs = 2 ** 31 - 1;
   const runs: string[] = [];
@@ -57,7 +57,7 @@ test("cancelled timers with long delays leave nothing behind", async () => {
   assert.ok(bytes < 1_500_000, `${bytes} bytes`);
 });
 
-test("ticks still end if the library was loaded under the fake timers of a test", async (t) => {
+test("ticks still end if the library was loaded under the fake timers of a test", async () => {
   const fake = vi.spyOn(globalThis, "setImmediate").mockImplementation(() => undefined);
   const { systemScheduler } = await import(
     `${import.meta.resolve("../../src/runtime/system.ts")}?again`

@@ -50,7 +50,7 @@ test("a store that fails again and again is reported every ten seconds", () => {
   assert.deepEqual(codes.slice(4), [DOWN], "a later probe reports the outage");
 });
 
-test("a platform without process warnings gets them on its console", (t) => {
+test("a platform without process warnings gets them on its console", () => {
   const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   const { process } = globalThis;
   try {

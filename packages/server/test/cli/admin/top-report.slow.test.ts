@@ -119,7 +119,9 @@ test("explain without a policy looks at all of them", async (context) => {
 
 test("commands print times in the time zone in which they read them, and leave keys alone", async (context) => {
   process.env.TZ = "America/St_Johns";
-  context.onTestFinished(() => (process.env.TZ = "UTC"));
+  context.onTestFinished(() => {
+    process.env.TZ = "UTC";
+  });
   const { run, send, override, jump } = await start(context, YEARLY);
   await send(at("01:00"), 1, 13);
   await override({ key: "c", blocked: true, until: at("12:00") });

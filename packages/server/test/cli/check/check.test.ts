@@ -14,7 +14,9 @@ async function answering(t: TestContext, status: number, body: string): Promise<
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.onTestFinished(() => server.close());
+  t.onTestFinished(() => {
+    server.close();
+  });
   return `http://127.0.0.1:${(server.address() as { port: number }).port}`;
 }
 

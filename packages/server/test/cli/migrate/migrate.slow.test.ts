@@ -56,7 +56,9 @@ async function setUp(t: TestContext, url: string, coordination = "central") {
     store: redisStore({ url }),
     telemetry: { onWarning() {} },
   });
-  t.onTestFinished(() => Promise.all([inFiles.close(), inRedis.close()]));
+  t.onTestFinished(async () => {
+    await Promise.all([inFiles.close(), inRedis.close()]);
+  });
   await eventually(() => inRedis.ping());
   const directory = temporaryFolder("migrate");
   writeFileSync(

@@ -236,7 +236,9 @@ test("the probe can wait for the first limits of xDS", { tags: "long" }, async (
 
 test("a Cluster and Sentinels keep the counts", { tags: "long", skip: withoutRedis }, async (t) => {
   const [cluster, watched] = await Promise.all([startRedisCluster(), startWatched(60_000)]);
-  t.onTestFinished(() => Promise.all([cluster.stop(), watched.stop()]));
+  t.onTestFinished(async () => {
+    await Promise.all([cluster.stop(), watched.stop()]);
+  });
   for (const variables of [
     {
       REDIS_TYPE: "cluster",

@@ -114,7 +114,9 @@ for (const [name, output] of [
       env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_STORE: "redis://127.0.0.1:1" },
       stdio: ["ignore", target, target],
     });
-    t.onTestFinished(() => child.kill("SIGKILL"));
+    t.onTestFinished(() => {
+      child.kill("SIGKILL");
+    });
     child.stdout?.destroy();
     child.stderr?.destroy();
     const url = `http://127.0.0.1:${port}`;
@@ -197,7 +199,9 @@ test("a second signal exits with 1 at once, even with calls in flight", {
   const { child, ended, url, stderr } = await serve(t, { TIDEGATE_DRAIN_TIMEOUT: "1h" });
   const { hostname, port } = new URL(url);
   const socket = connect(Number(port), hostname);
-  t.onTestFinished(() => socket.destroy());
+  t.onTestFinished(() => {
+    socket.destroy();
+  });
   socket.on("error", () => {});
   await once(socket, "connect");
   socket.write(
@@ -216,7 +220,9 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
   const server = createServer();
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  t.onTestFinished(() => server.close());
+  t.onTestFinished(() => {
+    server.close();
+  });
   const { port } = server.address() as { port: number };
   const cases = [
     ["TIDEGATE_HTTP_PORT", "HTTP", "ports.http"],

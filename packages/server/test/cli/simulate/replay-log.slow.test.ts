@@ -181,7 +181,7 @@ test("wrong input gets a remedy", async () => {
   }
 });
 
-test("progress appears after two seconds, and only on a terminal", async (t) => {
+test("progress appears after two seconds, and only on a terminal", async () => {
   let nowMs = 0;
   vi.spyOn(systemTimers, "now").mockImplementation(() => nowMs);
   for (const isTTY of [true, false]) {

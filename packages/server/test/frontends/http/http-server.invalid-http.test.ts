@@ -31,7 +31,9 @@ test("a connection is closed after an invalid request, even if its client keeps 
     host: "127.0.0.1",
     allowHalfOpen: true,
   });
-  context.onTestFinished(() => socket.destroy());
+  context.onTestFinished(() => {
+    socket.destroy();
+  });
   let ended = false;
   let error: Error | undefined;
   socket.on("data", () => undefined);
@@ -62,7 +64,9 @@ test("a stop closes connections without a whole request after 200 ms", async (co
   let closed = 0;
   for (const text of begun) {
     const socket = connect(service.addresses.http.port, "127.0.0.1", () => socket.write(text));
-    context.onTestFinished(() => socket.destroy());
+    context.onTestFinished(() => {
+      socket.destroy();
+    });
     await once(socket, "connect");
     socket.resume().on("error", () => undefined);
     socket.on("close", () => {
@@ -86,7 +90,9 @@ test("a connection with too many requests at once is closed, on both HTTP ports"
       [100, 0],
     ] as const) {
       const socket = connect(port, "127.0.0.1", () => socket.write(request.repeat(requests)));
-      context.onTestFinished(() => socket.destroy());
+      context.onTestFinished(() => {
+        socket.destroy();
+      });
       let text = "";
       socket.on("data", (chunk) => {
         text += chunk;

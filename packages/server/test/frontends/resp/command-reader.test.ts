@@ -54,7 +54,7 @@ for (const input of [
   });
 }
 
-test("the parts of a command are decoded once, however slowly its end arrives", (context) => {
+test("the parts of a command are decoded once, however slowly its end arrives", () => {
   const decode = vi.spyOn(String, "fromCharCode");
   const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
   assert.equal(read(bytes, 1).length, 1);

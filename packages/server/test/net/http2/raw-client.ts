@@ -110,7 +110,9 @@ export async function connectRaw(
   settings: readonly (readonly [number, number])[] = [],
 ): Promise<RawClient> {
   const socket = connect(port, "127.0.0.1");
-  context.onTestFinished(() => socket.destroy());
+  context.onTestFinished(() => {
+    socket.destroy();
+  });
   const frames: Frame[] = [];
   const client = {
     socket,

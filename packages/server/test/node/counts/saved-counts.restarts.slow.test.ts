@@ -44,7 +44,9 @@ async function serve(
     child.kill(signal);
     return ended;
   };
-  context.onTestFinished(() => stop("SIGKILL"));
+  context.onTestFinished(async () => {
+    await stop("SIGKILL");
+  });
   await eventually(() => assert.match(stdout(), /Ctrl-C/, stderr()));
   const http = createHttpClient(Number(/HTTP +http:.*:(\d+)/.exec(stdout())![1]));
   const call = async (name: string, body: object) =>
@@ -121,7 +123,9 @@ test("a second service takes over the one database, or refuses to start", {
   const open = () => serve(t, directory, policies(1_000));
   let running = await open();
   const second = start(["serve"], { directory });
-  t.onTestFinished(() => second.child.kill());
+  t.onTestFinished(() => {
+    second.child.kill();
+  });
   assert.equal((await second.ended).code, 1);
   assert.match(second.stderr(), /another service is running .* Stop it before/);
   for (const key of "ab") {

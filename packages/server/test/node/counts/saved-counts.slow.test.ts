@@ -149,7 +149,7 @@ test("a cut database stops the start, and an empty one is a loss", async () => {
   await node.close();
 });
 
-test("a crash after any write keeps the saved counts, also during a snapshot", async (t) => {
+test("a crash after any write keeps the saved counts, also during a snapshot", async () => {
   const directory = temporaryFolder("admin");
   const keys = Array.from({ length: 2_500 }, (_, key) => `${key}`);
   const crashes: [directory: string, saved: number][] = [];

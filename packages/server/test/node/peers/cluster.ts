@@ -167,7 +167,9 @@ export async function withCluster(
       nodes.push(node);
       return node;
     };
-    context.onTestFinished(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
+    context.onTestFinished(async () => {
+      await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
+    });
     const three = [add(), add(), add()];
     for (const node of three) await node.waitForReachable(3);
     await work(three, add);

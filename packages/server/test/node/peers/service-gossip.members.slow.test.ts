@@ -94,7 +94,9 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
   await inDirectory(files, async (directory) => {
     const port = await freePort();
     const nodes: ClusterNode[] = [];
-    context.onTestFinished(() => Promise.all(nodes.map((node) => node.kill("SIGKILL"))));
+    context.onTestFinished(async () => {
+      await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
+    });
     for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
       const ports = [await freePort(), await freePort(), await freePort(), port];
       const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {

@@ -178,7 +178,7 @@ test("each warning arrives once, and names Redis or the address of the service",
     assert.match(`${code} ${message}`, expected[index]!);
 });
 
-test("warnings go to the process by default", (t) => {
+test("warnings go to the process by default", () => {
   const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   openTelemetry({ meter: watch().meter }).onCircuitChange!(change("", "open"));
   assert.match(String(emitWarning.mock.calls[0]?.[0]), /Limits are not enforced/);

@@ -290,7 +290,7 @@ test("a late permit under the new id of a client is released, and a duplicate is
 });
 
 // Redis's reply is read by the parts of the take. With one more, all calls of its batch would fail.
-test("a settlement adds no part to a take that is still in flight", async (t) => {
+test("a settlement adds no part to a take that is still in flight", async () => {
   const plans = { pro: limits.map((limit) => ({ ...limit, unit: "tokens" })) };
   const policies = { share: { ...POLICIES.share, plans } };
   const { limiter, store, expire } = createGuardedLimiter(policies);

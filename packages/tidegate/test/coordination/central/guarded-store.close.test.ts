@@ -104,7 +104,7 @@ test("a limiter that closes during a registration stops registering", async () =
   }
 });
 
-test("close() waits for ten seconds at most, and calls that fail later start no probes", async (t) => {
+test("close() waits for ten seconds at most, and calls that fail later start no probes", async () => {
   const one = createGuardedLimiter(policies);
   await settled();
   one.store.set("hung");

@@ -43,7 +43,7 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
   }
 }
 
-test("a drop-in store queues a hit for half a second, but not its refund", async (t) => {
+test("a drop-in store queues a hit for half a second, but not its refund", async () => {
   const { store, stopPacing } = createPacedStore();
   stopPacing();
   const counter = new Counter("host", { store: wrapStore(store) });
@@ -57,7 +57,7 @@ test("a drop-in store queues a hit for half a second, but not its refund", async
   await counter.close();
 });
 
-test("a client that does not wait for its response is handled, unless its check queues", async (t) => {
+test("a client that does not wait for its response is handled, unless its check queues", async () => {
   vi.useFakeTimers({ toFake: ["Date"], now: 0 });
   const { limiter, store } = createSetup();
   const handle = withRateLimit(respond, {

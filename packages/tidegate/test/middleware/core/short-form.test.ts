@@ -95,7 +95,9 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     it("keeps the count of a named limit if a dev server reloads it", async (t) => {
       const { env } = process;
       process.env = { ...env, NODE_ENV: "development" };
-      t.onTestFinished(() => Object.assign(process, { env }));
+      t.onTestFinished(() => {
+        Object.assign(process, { env });
+      });
 
       for (const expected of [200, 429]) {
         const send = await start(t, { limit: 1, window: "1h", name: `reloaded-${framework}` });

@@ -194,7 +194,7 @@ test("a long log counts as memory", () => {
   assert.ok(store.size < size / 2, `${store.size} logs, and ${size} before one took 65,536 bytes`);
 });
 
-test("a small heap gets a smaller maximum", (t) => {
+test("a small heap gets a smaller maximum", () => {
   const { heap_size_limit, ...others } = v8.getHeapStatistics();
   assert.ok(defaultMaxBytes() <= 2 ** 27 && defaultMaxBytes() <= heap_size_limit / 8);
   vi.spyOn(v8, "getHeapStatistics").mockImplementation(() => ({
@@ -204,7 +204,7 @@ test("a small heap gets a smaller maximum", (t) => {
   assert.equal(defaultMaxBytes(), 2 ** 23);
 });
 
-test("full memory causes one process warning, unless a telemetry reports it", (t) => {
+test("full memory causes one process warning, unless a telemetry reports it", () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   for (const count of [() => undefined, undefined]) {
     const store = new InMemory({ clock: createManualClock(), maxBytes: roomFor(10) });

@@ -7,7 +7,7 @@ import { STEPS } from "../../../src/ports/timer.ts";
 import { CALL_TIMEOUT_MS } from "../../../src/stores/redis/open-ioredis.ts";
 import { adaptUpstash } from "../../../src/stores/redis/upstash.ts";
 
-test("an aborted request fails, although the client returns a result for it", async (t) => {
+test("an aborted request fails, although the client returns a result for it", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   const request = ({ signal }: { signal: AbortSignal }) =>
     once(signal, "abort").then(() => ({ result: null }));

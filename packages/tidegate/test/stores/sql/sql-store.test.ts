@@ -130,7 +130,7 @@ function answerLate(database: ManualDatabase, random: SeededRandom): void {
 }
 
 for (let history = 0; history < sized(50, 5); history += 1) {
-  test(`history ${history + 1}: calls keep their order, and none is charged behind a late transaction`, async (t) => {
+  test(`history ${history + 1}: calls keep their order, and none is charged behind a late transaction`, async () => {
     const random = createSeededRandom(SEED + history);
     const database = new ManualDatabase();
     const timer = createManualTimer(database.clock);
@@ -182,7 +182,7 @@ for (let history = 0; history < sized(50, 5); history += 1) {
   });
 }
 
-test("the database closes after the last limiter, once the transaction in flight has ended", async (t) => {
+test("the database closes after the last limiter, once the transaction in flight has ended", async () => {
   const close = vi.fn();
   const database = Object.assign(new ManualDatabase(), { close });
   vi.spyOn(systemTimer, "after").mockImplementation(createManualTimer(database.clock).after);

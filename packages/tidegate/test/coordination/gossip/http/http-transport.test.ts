@@ -134,7 +134,9 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  context.onTestFinished(() => server.close());
+  context.onTestFinished(() => {
+    server.close();
+  });
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const status = Buffer.from("HTTP/1.1 ");
   const heads = [

@@ -209,7 +209,9 @@ test("a frozen peer counts as listening until its port is closed", async (contex
   const timer = manualTimer();
   const { transport, lost } = await startNode(context, { internal: { timer } });
   const frozen = createServer().listen(0, "127.0.0.1");
-  context.onTestFinished(() => frozen.close());
+  context.onTestFinished(() => {
+    frozen.close();
+  });
   await once(frozen, "listening");
   const address = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
   transport.send(address, bytes("x"));

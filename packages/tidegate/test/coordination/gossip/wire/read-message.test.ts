@@ -46,7 +46,7 @@ for (const [index, kind] of ["syn", "ack", "push"].entries()) {
   });
 }
 
-test("counts, state transfers and files work if their writer adds fields", async (context) => {
+test("counts, state transfers and files work if their writer adds fields", async () => {
   vi.spyOn(ByteWriter.prototype, "emptyExtension").mockImplementation(function (this: ByteWriter) {
     this.number(200);
     for (let byte = 0; byte < 200; byte += 1) this.byte(byte);

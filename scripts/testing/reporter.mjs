@@ -1,0 +1,46 @@
+// Vitest's default reporter, with a plain line for each file and for the whole run. Vitest would count the tests of a
+// longer run as skipped, which looks as if something were missing.
+
+import { relative } from "node:path";
+import { DefaultReporter } from "vitest/node";
+
+export default class Reporter extends DefaultReporter {
+  printTestModule(module) {
+    const counts = countTests([module]);
+    const mark = counts.failed === 0 ? "✔" : "✖";
+    const seconds = (module.diagnostic().duration / 1_000).toFixed(1);
+    this.log(`${mark} ${relative(".", module.moduleId)} (${describe(counts)}, ${seconds} s)`);
+  }
+
+  onTestRunEnd(modules, unhandledErrors, reason) {
+    super.onTestRunEnd(modules, unhandledErrors, reason);
+
+    const counts = countTests(modules);
+    counts.failed += unhandledErrors.length;
+    this.log(describe(counts));
+  }
+
+  /** The last line of onTestRunEnd() replaces this summary. */
+  reportTestSummary() {}
+}
+
+/** An error in a hook, or while a file loads, counts as a failed test. */
+function countTests(modules) {
+  const counts = { passed: 0, failed: 0, skipped: 0, pending: 0 };
+
+  for (const module of modules) {
+    const suites = [module, ...module.children.allSuites()];
+    counts.failed += suites.filter((suite) => suite.errors().length > 0).length;
+
+    for (const test of module.children.allTests()) {
+      const { state } = test.result();
+      const isOfLongerRun = state === "skipped" && test.tags.length > 0;
+      if (!isOfLongerRun) counts[state] += 1;
+    }
+  }
+  return counts;
+}
+
+function describe({ passed, failed, skipped }) {
+  return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`;
+}

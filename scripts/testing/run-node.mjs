@@ -1,0 +1,70 @@
+// Runs a step of the tests on the pinned Node, and leaves no process of it behind.
+
+import { spawn } from "node:child_process";
+import { constants } from "node:os";
+import { join } from "node:path";
+import { whenOrphaned } from "../setup/orphaned.mjs";
+import { root } from "../setup/packages.mjs";
+import { pinnedNode } from "../setup/pinned-node.mjs";
+
+/** Node's compile cache. A process of the tests starts in two thirds of the time with it. */
+const COMPILE_CACHE = join(root, "node_modules", ".cache", "compiled");
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
+/** The time for a step to clean up after a signal. A test in an endless loop never does. */
+const GRACE_MS = 3_000;
+
+/**
+ * Runs Node in the repository, and resolves with its exit code. After a signal, or if npm is killed, it ends this
+ * process too.
+ * @param timeoutMs ends a step that hangs, with the code 1.
+ */
+export async function runNode(args, env, { timeoutMs } = {}) {
+  // In a process group of its own, the step can be ended together with all servers that it has started.
+  const child = spawn(pinnedNode(), args, {
+    cwd: root,
+    env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...env },
+    stdio: "inherit",
+    detached: process.platform !== "win32",
+  });
+
+  let received;
+  const stop = (signal) => {
+    signalGroup(child, signal);
+    setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS).unref();
+  };
+  const onSignal = (signal) => {
+    received = signal;
+    stop(signal);
+  };
+  const onTimeout = () => {
+    console.error(
+      `This step has not ended after ${timeoutMs / 60_000} minutes. A test may be in an endless loop.`,
+    );
+    stop("SIGTERM");
+  };
+
+  for (const signal of SIGNALS) process.on(signal, onSignal);
+  const stopWatching = whenOrphaned(() => onSignal("SIGTERM"));
+  const deadline = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
+
+  const code = await new Promise((resolve, reject) =>
+    child.on("exit", resolve).on("error", reject),
+  );
+
+  signalGroup(child, "SIGKILL");
+  for (const signal of SIGNALS) process.off(signal, onSignal);
+  stopWatching();
+  clearTimeout(deadline);
+
+  if (received !== undefined) process.exit(128 + constants.signals[received]);
+  return code ?? 1;
+}
+
+function signalGroup(child, signal) {
+  try {
+    process.kill(-child.pid, signal);
+  } catch {
+    // The group is empty, or this is Windows, which has none.
+    child.kill(signal);
+  }
+}

@@ -1,0 +1,69 @@
+// Starts Vitest, which needs a newer Node than the one that npm may run on. Its settings are in vitest.config.mjs.
+
+import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, relative, resolve, sep } from "node:path";
+import { root } from "../setup/packages.mjs";
+import { runNode } from "./run-node.mjs";
+
+const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
+const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
+/** Vitest's own timeouts cannot interrupt an endless loop. */
+const TIMEOUT_MS = (process.env.TIDEGATE_TEST_RELEASE === "1" ? 240 : 90) * 60_000;
+
+/**
+ * Splits the arguments of a script.
+ * @returns `paths`, the files and folders that exist, from the root of the repository; the `seed` of `--seed`; and
+ * `options`, which are all others, for Vitest.
+ */
+export function readArguments(given) {
+  const result = { paths: [], options: [], seed: undefined };
+
+  const rest = given.flatMap((argument) =>
+    argument.startsWith("--seed=") ? argument.split("=") : argument,
+  );
+  while (rest.length > 0) {
+    const argument = rest.shift();
+    if (argument === "--seed") result.seed = readSeed(rest.shift());
+    else if (existsSync(argument)) result.paths.push(fromRoot(argument));
+    else result.options.push(argument);
+  }
+  return result;
+}
+
+/** npm starts the script of a package in its folder. */
+export function fromRoot(path) {
+  return relative(root, resolve(path)).replaceAll(sep, "/");
+}
+
+function readSeed(text = "") {
+  if (/^-?\d{1,10}$/.test(text)) return text;
+  console.error(`--seed must be a whole number, such as 42; got ${JSON.stringify(text)}`);
+  process.exit(2);
+}
+
+/** Runs the tests, and resolves with the exit code. See readArguments(). */
+export async function runVitest({ paths, options, seed }, env) {
+  const has = (prefix) => options.some((option) => option.startsWith(prefix));
+  const isInteractive = has("--watch") || has("--inspect");
+  const args = [VITEST, has("--watch") ? "watch" : "run", ...paths, ...options];
+  if (env.TIDEGATE_TEST_LONG !== "1") args.push("--tags-filter=!long");
+  if (env.TIDEGATE_TEST_RELEASE !== "1") args.push("--tags-filter=!release");
+  if (!has("--reporter")) args.push(`--reporter=${REPORTER}`);
+
+  // All temporary files of the run go into one folder, so that a killed test leaves none behind.
+  const folder = mkdtempSync(join(tmpdir(), "tidegate-"));
+  // Under root, PostgreSQL runs as another user.
+  chmodSync(folder, 0o1777);
+  const removeFolder = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  process.on("exit", removeFolder);
+
+  const variables = { ...env, TMPDIR: folder, TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED };
+  const code = await runNode(args, variables, {
+    timeoutMs: isInteractive ? undefined : TIMEOUT_MS,
+  });
+
+  process.off("exit", removeFolder);
+  removeFolder();
+  return code;
+}

@@ -1,0 +1,23 @@
+// Runs before each test file.
+
+import { afterAll, beforeEach, vi } from "vitest";
+
+// A test may replace `console.warn`.
+const { warn } = console;
+const printWarning = (warning: Error) => warn(String(warning));
+
+process.on("warning", printWarning);
+afterAll(() => {
+  process.off("warning", printWarning);
+});
+
+beforeEach(({ task, onTestFinished }) => {
+  // This would also undo the mocks of the tests that run beside it.
+  if (task.concurrent) return;
+
+  // These hooks run in reverse order, so the test's own ones still see its mocks.
+  onTestFinished(() => {
+    vi.useRealTimers();
+    vi.restoreAllMocks();
+  });
+});
