@@ -3,7 +3,7 @@
 
 import { join } from "node:path";
 import { ensurePackages, root } from "./setup/packages.mjs";
-import { endWithNpm, runNode } from "./testing/test-runner.mjs";
+import { runNode } from "./testing/run-node.mjs";
 
 const given = process.argv.slice(2).join(" ");
 if (given !== "" && given !== "--build") {
@@ -13,7 +13,6 @@ if (given !== "" && given !== "--build") {
 const site = join(root, "site");
 ensurePackages();
 ensurePackages(site);
-endWithNpm();
 const program = join(site, "node_modules", "@rspress", "core", "bin", "rspress.js");
 const rspress = (...args) =>
   runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);

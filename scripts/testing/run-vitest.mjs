@@ -25,6 +25,7 @@ export function readArguments(given) {
   while (rest.length > 0) {
     const argument = rest.shift();
     if (argument === "--seed") result.seed = readSeed(rest.shift());
+    else if (argument === "-t") result.options.push(argument, rest.shift() ?? "");
     else if (existsSync(argument)) result.paths.push(fromRoot(argument));
     else result.options.push(argument);
   }

@@ -20,12 +20,15 @@ const FAILED: FailedSeed[] = JSON.parse(read("test/fixtures/failed-seeds.json"))
 for (const { file, test: name, seed, full } of FAILED) {
   test(`seed ${seed}: ${name}`, { skip: withoutRedis }, async () => {
     const escaped = name.replace(/[^\w ]/g, "\\$&");
-    const options = ["--long", `--seed=${seed}`, `--test-name-pattern=^${escaped}$`];
+    const options = ["--long", `--seed=${seed}`, `--testNamePattern=(^| )${escaped}$`];
     const args = ["scripts/test.mjs", ...options, file];
     const env = { ...process.env, FORCE_COLOR: "0", TIDEGATE_TEST_RELEASE: full ? "1" : "" };
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env }).catch(
       (error) => assert.fail(error.stdout + error.stderr),
     );
-    assert.ok(stdout.includes(`✔ ${name} (`), `${file} has no test of this name:\n${stdout}`);
+    assert.ok(
+      /^[1-9]\d* passed, 0 failed/m.test(stdout),
+      `${file} has no test of this name:\n${stdout}`,
+    );
   });
 }

@@ -1,49 +1,71 @@
-// The ways in which a contributor runs tests: in watch mode, in a package, with coverage, and from an editor.
+// The ways in which a contributor runs tests, and what is left if a run goes wrong.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { stripVTControlCharacters } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
-import { WORKSPACES } from "tidegate-test-support/packed";
+import { userEnvironment, WORKSPACES } from "tidegate-test-support/packed";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { type TestContext, test } from "vitest";
+import { describe, type TestContext, test } from "vitest";
 import { ROOT, read } from "../../tidy/repository-files.ts";
 
-const temporary = temporaryFolder("running-tests");
-
+/** Starts `npm test` in a folder of the repository. */
 function start(context: TestContext, folder: string, args: readonly string[]) {
   const child = spawn(process.execPath, [join(ROOT, "scripts/test.mjs"), ...args], {
     cwd: join(ROOT, folder),
+    env: { ...userEnvironment, TIDEGATE_TEST_WITHOUT_REDIS: "1" },
   });
   context.onTestFinished(() => {
     child.kill();
   });
+
   // The streams close only once all processes below the script have ended too.
-  const run = { child, output: "", closed: once(child, "close") };
-  for (const stream of [child.stdout, child.stderr])
-    stream.on("data", (data) => (run.output += data));
+  const run = { child, output: "", exitCode: once(child, "close").then(([code]) => code) };
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on("data", (data) => (run.output += stripVTControlCharacters(String(data))));
+  }
   return run;
 }
 
-test("watch mode runs a test again if its source changes, and ends on a signal", async (context) => {
-  const [source, file] = [join(temporary, "name.ts"), join(temporary, "name.test.mjs")];
-  writeFileSync(source, 'export const name = "first run";');
-  writeFileSync(
-    file,
-    'import test from "node:test"; import { name } from "./name.ts"; test(name);',
-  );
-  const run = start(context, ".", ["--watch", file]);
-  await eventually(() => assert.match(run.output, /✔ first run/));
-  for (const name of ["second run", "third run"]) {
-    // Many editors save by renaming a copy.
-    writeFileSync(`${source}~`, `export const name = "${name}";`);
-    renameSync(`${source}~`, source);
-    await eventually(() => assert.match(run.output, new RegExp(`✔ ${name}`)));
+/** Writes files into a new folder. Returns it, and the arguments that run its tests with the repository's settings. */
+function createProject(files: Record<string, string>) {
+  const folder = temporaryFolder("project");
+  const settings = {
+    root: folder,
+    globals: true,
+    setupFiles: join(ROOT, "test/support/set-up.ts"),
+  };
+  const config = `
+    import base from ${JSON.stringify(pathToFileURL(join(ROOT, "vitest.config.mjs")))};
+    const { projects, ...shared } = base.test;
+    export default { test: { ...shared, ...${JSON.stringify(settings)} } };`;
+
+  for (const [name, text] of Object.entries({ ...files, "vitest.config.mjs": config })) {
+    writeFileSync(join(folder, name), text);
   }
+  const args = ["--long", `--config=${join(folder, "vitest.config.mjs")}`, "--configLoader=native"];
+  return { folder, args };
+}
+
+test("watch mode runs a test again if its source changes, and ends on a signal", async (context) => {
+  const { folder, args } = createProject({
+    "name.mjs": 'export const name = "first run";',
+    "name.test.mjs": 'import { name } from "./name.mjs"; test(name, () => {});',
+  });
+  const run = start(context, ".", [...args, "--watch", "--reporter=verbose"]);
+  await eventually(() => assert.match(run.output, /first run[\s\S]*Waiting for file changes/));
+
+  // Many editors save by renaming a copy.
+  writeFileSync(join(folder, "name.mjs~"), 'export const name = "second run";');
+  renameSync(join(folder, "name.mjs~"), join(folder, "name.mjs"));
+  await eventually(() => assert.match(run.output, /second run/));
+
   run.child.kill("SIGINT");
-  assert.deepEqual(await run.closed, [130, null]);
+  assert.equal(await run.exitCode, 130);
 });
 
 test("npm test in a package runs only its tests", async (context) => {
@@ -51,27 +73,85 @@ test("npm test in a package runs only its tests", async (context) => {
     const { scripts } = JSON.parse(read(`${directory}/package.json`));
     assert.equal(scripts?.test, "node ../../scripts/test.mjs", directory);
   }
+
   const run = start(context, "packages/schema", []);
-  assert.deepEqual(await run.closed, [0, null], run.output);
+
+  assert.equal(await run.exitCode, 0, run.output);
   assert.deepEqual([...new Set(run.output.match(/packages\/[\w-]+/g))], ["packages/schema"]);
 });
 
 test("a path starts at the package, and coverage lists only sources", async (context) => {
-  const run = start(context, "packages/schema", [
-    "--experimental-test-coverage",
-    "test/parse.test.ts",
-  ]);
-  assert.deepEqual(await run.closed, [0, null], run.output);
+  const reports = `--coverage.reportsDirectory=${temporaryFolder("coverage")}`;
+
+  const run = start(context, "packages/schema", ["--coverage", reports, "test/parse.test.ts"]);
+
+  assert.equal(await run.exitCode, 0, run.output);
   assert.match(run.output, / parse\.ts +\| +\d+/);
   assert.doesNotMatch(run.output, /\.(mjs|test\.ts) +\|/);
 });
 
-test("the editor's settings load the sources of a package, not its build", () => {
-  const [{ parameters }] = JSON.parse(read(".vscode/settings.json"))["nodejs-testing.extensions"];
-  const [{ runtimeArgs }] = JSON.parse(read(".vscode/launch.json")).configurations;
-  for (const options of [parameters, runtimeArgs]) {
-    const args = [...options, "--print", 'require.resolve("tidegate")'];
-    const path = execFileSync(process.execPath, args, { cwd: ROOT, encoding: "utf8", env: {} });
-    assert.equal(path.trim(), join(ROOT, "packages/tidegate/src/index.ts"));
+test("a passing run prints no warning, and does not count the tests of a longer run", async (context) => {
+  const { args } = createProject({
+    "a.test.mjs": `
+      test("warns", () => new Promise((resolve) => setImmediate(resolve, process.emitWarning("expected"))));
+      test("is slow", { tags: "release" }, () => expect.unreachable());
+      test("is slow, and needs Redis", { tags: "release", skip: false }, () => expect.unreachable());`,
+  });
+
+  const run = start(context, ".", args);
+
+  assert.equal(await run.exitCode, 0, run.output);
+  assert.match(run.output, /^1 passed, 0 failed$/m);
+  assert.doesNotMatch(run.output, /expected/);
+});
+
+test("a lost rejection, a file that cannot load and a crash each fail, and other files still run", async (context) => {
+  const { args } = createProject({
+    "rejects.test.mjs":
+      'test("a", () => { Promise.reject(new Error("lost")); return new Promise(setImmediate); });',
+    "throws.test.mjs": 'throw new Error("cannot load");',
+    "crashes.test.mjs": 'test("b", () => process.kill(process.pid, "SIGKILL"));',
+    "passes.test.mjs": 'test("c", () => {});',
+  });
+
+  const run = start(context, ".", args);
+
+  assert.equal(await run.exitCode, 1, run.output);
+  assert.match(run.output, /Error: lost/);
+  assert.match(run.output, /Error: cannot load/);
+  assert.match(run.output, /^2 passed, 3 failed$/m);
+});
+
+describe("no server and no temporary folder is left", () => {
+  const ENDINGS = [
+    { name: "after a crash", code: 'process.kill(process.pid, "SIGKILL");', isInterrupted: false },
+    { name: "after Ctrl-C", code: "await new Promise(() => {});", isInterrupted: true },
+    { name: "after Ctrl-C in an endless loop", code: "for (;;);", isInterrupted: true },
+  ];
+
+  for (const { name, code, isInterrupted } of ENDINGS) {
+    test(name, async (context) => {
+      const { folder, args } = createProject({
+        "a.test.mjs": `
+          import { spawn } from "node:child_process";
+          import { mkdtempSync, writeFileSync } from "node:fs";
+          import { tmpdir } from "node:os";
+          test("starts a server", async () => {
+            const started = { pid: spawn("sleep", ["600"]).pid, data: mkdtempSync(tmpdir() + "/data-") };
+            writeFileSync(import.meta.dirname + "/started.json", JSON.stringify(started));
+            ${code}
+          });`,
+      });
+      const run = start(context, ".", args);
+      const { pid, data } = await eventually(() =>
+        JSON.parse(readFileSync(join(folder, "started.json"), "utf8")),
+      );
+
+      if (isInterrupted) run.child.kill("SIGINT");
+
+      assert.notEqual(await run.exitCode, 0);
+      assert.equal(existsSync(data), false);
+      await eventually(() => assert.throws(() => process.kill(pid, 0), { code: "ESRCH" }));
+    });
   }
 });

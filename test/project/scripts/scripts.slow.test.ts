@@ -1,7 +1,7 @@
 // The scripts behind `npm start` and `npm test`: installation, arguments and signals.
 
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -14,7 +14,7 @@ const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
 const { serviceEntries } = await load("packing/service-packages.mjs");
 const { isNewEnough } = await load("setup/pinned-node.mjs");
-const { testRunnerArguments } = await load("testing/test-arguments.mjs");
+const { readArguments } = await load("testing/run-vitest.mjs");
 const { downloadPrograms, findOnPath } = await load("programs/debian-programs.mjs");
 
 const temporary = temporaryFolder("scripts");
@@ -60,82 +60,15 @@ test("the scripts that npm starts use nothing that Node 20 lacks", () => {
   }
 });
 
-test("passes the options of npm test first, then the files, or all tests", () => {
-  const all = ["test/**/*.test.ts"];
-  assert.deepEqual(testRunnerArguments([], all), all);
-  assert.deepEqual(testRunnerArguments(["a.test.ts", "--test-only"], all), [
-    "--test-only",
-    "a.test.ts",
-  ]);
-  assert.deepEqual(testRunnerArguments(["--test-name-pattern", "a b"], all), [
-    "--test-name-pattern=a b",
-    ...all,
-  ]);
-  assert.deepEqual(testRunnerArguments(["--test-name-pattern=a", "b.test.ts"], all), [
-    "--test-name-pattern=a",
-    "b.test.ts",
-  ]);
-});
+test("separates the files and the seed from the options for Vitest", () => {
+  const file = fileURLToPath(import.meta.url);
 
-test("a folder stands for its tests, without those that need other programs", () => {
-  const files: string[] = testRunnerArguments(["test/"], []);
-  assert.ok(files.includes("test/project/scripts/scripts.slow.test.ts"));
-  assert.ok(files.every((file) => /^test\/(?!outside).*\.test\.ts$/.test(file)));
-  assert.ok(testRunnerArguments(["test/outside"], []).length > 1);
-});
-
-test("a file that throws before its first test still stops its servers", () => {
-  const source = `import { after } from "node:test";
-    after(() => {});
-    process.on("exit", () => console.log("servers stopped"));
-    throw new Error("no nginx");`;
-  const args = [
-    `--import=${scripts}testing/before-each-file.mjs`,
-    "--input-type=module",
-    "--eval",
-    source,
-  ];
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
-  assert.match(stdout + stderr, /servers stopped.*no nginx/s);
-  assert.equal(status, 1);
-});
-
-test("an unhandled rejection fails the run, unless its file is excluded", () => {
-  const file = join(temporary, "rejects.test.mjs");
-  const body = "await 0; Promise.reject(new Error('lost')); await new Promise(setImmediate);";
-  writeFileSync(file, `import test from "node:test"; test("a", async () => { ${body} });`);
-  const run = (exclude: string[]) => {
-    const plan = JSON.stringify({ patterns: [file], exclude, parallel: 1, timeoutMinutes: 5 });
-    const program = fileURLToPath(new URL("testing/run-files.mjs", scripts));
-    return spawnSync(process.execPath, [program, plan], { encoding: "utf8", env: {} });
-  };
-  const { status, stdout } = run([]);
-  assert.equal(status, 1);
-  assert.match(stdout, /Error: lost/);
-  assert.equal(run([file]).status, 0);
-  assert.match(run(["renamed.test.ts"]).stderr, /No file matches renamed/);
-});
-
-test("files share a process, keep their own hooks, and run although an earlier one has crashed", () => {
-  const folder = temporaryFolder("batch");
-  const files = {
-    a: 'globalThis.state = "set"; after(() => { state = "undone" }); await 0; test("a", () => equal(state, "set"));',
-    b: 'const atLoad = state; test("b", () => equal(atLoad, "undone"));',
-    c: '// Needs its own process: a reason.\ntest("c", () => equal(globalThis.state, undefined));',
-    d: 'console.error("an expected warning"); throw new Error("cannot load");',
-    e: 'test("e", () => process.exit(1));',
-    f: 'test("f", () => {});',
-  };
-  const imports = 'import { after, test } from "node:test"; import { equal } from "node:assert";';
-  for (const [name, source] of Object.entries(files))
-    writeFileSync(join(folder, `${name}.mjs`), `${imports}\n${source}`);
-  const plan = { patterns: ["*.mjs"], exclude: [], alone: [], parallel: 1, timeoutMinutes: 5 };
-  const args = [fileURLToPath(new URL("testing/run-files.mjs", scripts)), JSON.stringify(plan)];
-  const options = { cwd: folder, encoding: "utf8", env: {} } as const;
-  const { status, stdout } = spawnSync(process.execPath, args, options);
-  assert.equal(stdout.match(/^. .(?=\.mjs \()/gm)!.join(), "✔ a,✔ b,✖ d,✖ e,✔ f,✔ c");
-  assert.match(stdout, /an expected warning.*Error: cannot load.*4 passed, 2 failed/s);
-  assert.equal(status, 1);
+  assert.deepEqual(readArguments(["-t", "a name", file, "--seed", "42", "--coverage"]), {
+    paths: ["test/project/scripts/scripts.slow.test.ts"],
+    options: ["-t", "a name", "--coverage"],
+    seed: "42",
+  });
+  assert.equal(readArguments(["--seed=-7"]).seed, "-7");
 });
 
 test("finds executable files on the PATH", () => {
