@@ -8,8 +8,8 @@ import {
   httpTransport,
   type PeerTls,
 } from "tidegate/gossip";
-import type { TestContext } from "vitest";
 import { freePort } from "./free-port.ts";
+import type { Scope } from "./suite-scope.ts";
 
 /** Returns the path of a file in test/fixtures/tls. */
 export function tlsFixture(name: string): string {
@@ -61,7 +61,7 @@ const clusters = new WeakMap<object, { members: string[]; unused: string[] }>();
 
 /** Starts a node, and closes it after the test. By default, the first five nodes of a test list each other. */
 export async function startNode(
-  context: Pick<TestContext, "onTestFinished">,
+  context: Scope,
   { maxBytes = 262_144, shut = false, ...options }: TestNodeOptions = {},
 ): Promise<TestNode> {
   const received: string[] = [];

@@ -7,8 +7,8 @@ import {
   tokenBucket,
 } from "tidegate";
 import { type ClientOptions, createClient, localFallback } from "tidegate-client";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import type { TestContext } from "vitest";
 import type { Configuration } from "../../server/src/configuration.ts";
 import type { ServicePorts } from "../../server/src/service.ts";
 import { startTestService } from "../../server/test/service-support.ts";
@@ -45,7 +45,7 @@ export const AI = { policy: "ai", key: "ada", cost: { tokens: 60 } };
 export const JOB = { policy: "jobs", key: "ada" };
 
 export async function serve(
-  t: TestContext,
+  t: Scope,
   configuration: Partial<Configuration> = {},
   ports?: ServicePorts,
 ) {
@@ -55,7 +55,7 @@ export async function serve(
 }
 
 /** Creates a silent client with a timeout that a busy machine meets. */
-export function connect(t: TestContext, options: ClientOptions): Limiter {
+export function connect(t: Scope, options: ClientOptions): Limiter {
   const client = createClient({
     timeout: "1m",
     telemetry: { onWarning() {} },

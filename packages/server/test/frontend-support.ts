@@ -1,7 +1,7 @@
 // The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
 
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { systemTimers } from "../../control/src/base/timers.ts";
 import type { PolicySet } from "../../control/src/changes/live-policies.ts";
 import { Access } from "../src/access/access.ts";
@@ -149,7 +149,7 @@ export async function countTimed(metrics: MetricRegistry, transport: string) {
 
 /** Creates the parts that frontends need, over a fake limiter. */
 export function createFrontendContext(
-  context: Pick<TestContext, "onTestFinished">,
+  context: Scope,
   overrides: Partial<FrontendContext> = {},
   inForce: PolicySet = { policies: {} },
 ) {

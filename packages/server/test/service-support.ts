@@ -9,7 +9,7 @@ import { type Decision, fixedWindow, tokenBucket } from "tidegate";
 import type { Policy } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared, type SharedTestStore, type StandIn } from "tidegate-test-support/stores";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import type { Logger } from "../../control/src/base/logger.ts";
 import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 import { type Configuration, createConfiguration } from "../src/configuration.ts";
@@ -63,7 +63,7 @@ export const TEST_CONFIGURATION = await createConfiguration({
 
 /** Starts a service on free ports, and drains it after the test. */
 export async function startTestService(
-  context: Pick<TestContext, "onTestFinished">,
+  context: Scope,
   overrides: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ): Promise<{ service: Service; log: LogLines; http: HttpClient; grpc: GrpcClient }> {

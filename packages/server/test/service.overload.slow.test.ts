@@ -14,7 +14,6 @@ import {
   FLOODER,
 } from "tidegate-test-support/flood";
 import { freePort } from "tidegate-test-support/free-port";
-import { onlyLong } from "tidegate-test-support/size";
 import { type TestContext, test } from "vitest";
 import { systemTimers } from "../../control/src/base/timers.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
@@ -172,9 +171,9 @@ for (const [name, frontend] of Object.entries(FRONTENDS)) {
   for (const options of SETTINGS) {
     const { coordination, onStoreFailure = "no store" } = options;
     // A flood that is taken for an outage does most harm with this pair.
-    const skip = !(coordination === "central" && onStoreFailure === "allow") && onlyLong;
+    const tags = coordination === "central" && onStoreFailure === "allow" ? [] : "long";
     test(`trap 32: ${name}: a flooder gets its limit (${coordination}, ${onStoreFailure})`, {
-      skip,
+      tags,
     }, async (context) => {
       const { paced, service } = await start(context, options);
       // The Redis protocol holds calls back, and without a store no key is seen. So the wait has an end.

@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
-import { onlyRelease } from "tidegate-test-support/size";
 import { test } from "vitest";
 
 interface Load {
@@ -123,12 +122,12 @@ function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationRep
 }
 
 /** A simulation takes time for each request and for each node. */
-function skipOf({ rate, seconds = 20, nodes = 5 }: Load) {
-  return (rate * seconds > 10_000 || nodes > 5) && onlyRelease;
+function tagsOf({ rate, seconds = 20, nodes = 5 }: Load) {
+  return rate * seconds > 10_000 || nodes > 5 ? "release" : [];
 }
 
 for (const load of ABOVE) {
-  test(`above the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
+  test(`above the limit: ${load.name}`, { tags: tagsOf(load) }, async () => {
     const report = await run(load);
     const ratio = report.allowedOverIdeal!;
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
@@ -146,7 +145,7 @@ for (const load of ABOVE) {
 }
 
 for (const load of BELOW) {
-  test(`below the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
+  test(`below the limit: ${load.name}`, { tags: tagsOf(load) }, async () => {
     const { units, allowedUnits } = await run(load);
     const denied = 1 - allowedUnits / units;
     assert.ok(denied <= 0.001, `denied ${denied} of the requests`);

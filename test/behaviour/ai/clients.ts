@@ -14,7 +14,7 @@ import {
   limitLanguageModel,
   limitModelFetch,
 } from "tidegate/ai";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 
 export const MAX_TOKENS = 100;
 const apiKey = "key-of-ada";
@@ -138,7 +138,7 @@ export const CLIENTS = {
   "AI SDK, Anthropic": aiSdk((settings) => createAnthropic(settings)(model)),
 };
 
-export async function listen(t: TestContext, server: Server): Promise<string> {
+export async function listen(t: Scope, server: Server): Promise<string> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.onTestFinished(() => void server.close().closeAllConnections());
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -10,7 +10,7 @@ import {
   TidegateError,
 } from "tidegate";
 import { createClient } from "tidegate-client";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import {
   startTestService,
@@ -161,7 +161,7 @@ async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof
   return tries;
 }
 
-async function openService(context: TestContext, coordination: CoordinationName) {
+async function openService(context: Scope, coordination: CoordinationName) {
   const peers = { port: 0, members: ["127.0.0.1:1"], secret: "a secret of the test" };
   const settings = {
     ports: { http: 0, grpc: 0, admin: 0 },
@@ -223,7 +223,7 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
 
 /** @param inFull the coordinations under which the frontends, and pairs of features, are tried too. */
 export async function tryFeatures(
-  context: TestContext,
+  context: Scope,
   inFull: readonly CoordinationName[],
 ): Promise<Try[]> {
   const tries: Try[] = [];

@@ -7,7 +7,7 @@ import { redisStore } from "tidegate/redis";
 import { publish } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 import type { StoredFormat } from "./format.ts";
 import { dumpRedis, type RedisDump, redisWith } from "./library-formats.ts";
@@ -15,7 +15,7 @@ import { listNodeOf } from "./service-formats.ts";
 
 const ADMIN = "tidegate:{admin}";
 const history = { enabled: true, keep: 3_600_000, keys: "off" } as const;
-const startDashboard = (context: TestContext, store: string) =>
+const startDashboard = (context: Scope, store: string) =>
   startNode(context, { store, applications: true, history });
 
 /** The publication with its heartbeat and start, the report of a process, and the settings of the history. */

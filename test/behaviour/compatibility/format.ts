@@ -1,10 +1,10 @@
 // A format that outlasts a process, or that passes between two versions.
 
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 
 export interface StoredFormat<Sample> {
   /** Returns a sample as this version writes it. It must survive JSON. */
-  record(context: TestContext): Promise<Sample>;
+  record(context: Scope): Promise<Sample>;
   /** Fails unless this version understands a sample of any version so far. */
-  read(context: TestContext, sample: Sample): Promise<void>;
+  read(context: Scope, sample: Sample): Promise<void>;
 }

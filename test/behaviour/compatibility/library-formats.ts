@@ -9,7 +9,7 @@ import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-red
 import { createObjectStorage } from "tidegate-test-support/object-storage";
 import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
 import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
@@ -64,7 +64,7 @@ export async function dumpRedis({ client }: RedisServer, pattern: string): Promi
   return dump;
 }
 
-export async function redisWith(context: TestContext, dump: RedisDump = {}): Promise<RedisServer> {
+export async function redisWith(context: Scope, dump: RedisDump = {}): Promise<RedisServer> {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   for (const [key, [command, ...values]] of Object.entries(dump))
@@ -138,7 +138,7 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
 
 /** Starts the node "a" or "b". `send` gets its messages. */
 export function openPeer(
-  context: TestContext,
+  context: Scope,
   address: string,
   send: (message: Uint8Array) => void = () => {},
   telemetry?: InternalTelemetry,

@@ -7,8 +7,8 @@ import { manualClock } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import type { TestContext } from "vitest";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
 import { createClock } from "../../../packages/control/test/history/support.ts";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
@@ -42,7 +42,7 @@ const ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'own
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
 
-export async function startWith(context: TestContext, files: DataFiles = {}, settings = {}) {
+export async function startWith(context: Scope, files: DataFiles = {}, settings = {}) {
   const directory = temporaryFolder("admin");
   const database = await new Database().open(join(directory, "port-0"), "");
   for (const [path, text] of Object.entries(files)) {

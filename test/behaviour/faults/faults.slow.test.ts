@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
@@ -58,9 +57,9 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
   for (const { name, coordination } of runs) {
     const fault = FAULTS.find((one) => one.name === name);
     assert.ok(fault !== undefined, `there is no fault ${name}`);
-    const skip = !(COMMONEST.includes(name) && coordination === "central") && onlyLong;
+    const tags = COMMONEST.includes(name) && coordination === "central" ? [] : "long";
     test(`${fault.title}, ${coordination}: right answers, nothing pending, few probes`, {
-      skip,
+      tags,
     }, async () => {
       const run = await runFault(fault, nodes, {
         coordination,

@@ -87,7 +87,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     work = async () => {},
   ) {
     const store = expressRateLimitStore(options);
-    const { mock } = vi.spyOn(store, "decrement");
+    const decrement = vi.spyOn(store, "decrement");
     const limit = rateLimit({ windowMs: HOUR_MS, max, keyGenerator: userOf, store, ...more });
     const app = express().set("env", "test").use(limit);
     app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
@@ -97,10 +97,10 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     });
     /** Sends a request, and waits until its hit is removed. */
     async function skipped(path: string) {
-      mock.resetCalls();
+      decrement.mockClear();
       assert.notEqual(await statuses(url + path, 1), "429");
-      await eventually(() => assert.equal(mock.calls.length, 1));
-      await mock.calls[0]!.result;
+      await eventually(() => assert.equal(decrement.mock.calls.length, 1));
+      await decrement.mock.results[0]!.value;
     }
     return { url, limit, skipped };
   }

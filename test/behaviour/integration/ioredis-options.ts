@@ -235,8 +235,10 @@ export function ioredisOptions(
     const limiter = open(t, client, { limits: [bucket] });
     const sent = vi.spyOn(client, "sendCommand");
     await limiter.check(requestsOf(t, 1)[0]!);
-    const check = sent.mock.calls.findLast((call) => `${call[0].args[2]}`.includes(t.task.name));
-    assert.ok(Buffer.isBuffer(await check!.result));
+    const index = sent.mock.calls.findLastIndex(([command]) =>
+      `${command.args[2]}`.includes(t.task.name),
+    );
+    assert.ok(Buffer.isBuffer(await sent.mock.results[index]!.value));
   });
 
   test("a reply with more numbers than Lua can pack is a list", async (t) => {

@@ -6,13 +6,12 @@ import { memoryStore } from "tidegate";
 import { type RedisClient, redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { afterAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };
-const ofClients = { skip: onlyLong || withoutRedis };
+const ofClients = { tags: "long", skip: withoutRedis };
 
 afterAll(extendTimeouts());
 

@@ -54,7 +54,7 @@ let suites = 0;
 export function storeContract(
   name: string,
   open: () => Promise<StoreUnderTest>,
-  options: { skip: string | false },
+  options: { skip?: boolean; tags?: string },
 ): void {
   describe(`store contract: ${name}`, options, () => {
     let under: StoreUnderTest;

@@ -1,14 +1,14 @@
 // The faults of the network, for every store that has a server.
 
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import type { Causes } from "./suite.ts";
 
 /**
  * Starts a proxy in front of a server.
  * @param commit matches the message that makes a check of the key "unanswered" count.
  */
-export async function startNetwork(context: TestContext, target: number, commit = /unanswered/) {
+export async function startNetwork(context: Scope, target: number, commit = /unanswered/) {
   let pieces = 0;
   let next: { pattern: RegExp; action(): unknown } | undefined;
   const proxy = await startFaultProxy({

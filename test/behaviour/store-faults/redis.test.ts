@@ -3,7 +3,6 @@
 import { cpSync } from "node:fs";
 import { redisStore } from "tidegate/redis";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext } from "vitest";
 import type { Restore } from "./faults.ts";
@@ -78,6 +77,6 @@ describe("Redis", { skip: withoutRedis }, () => {
         return /Set appendonly yes/;
       },
     },
-    onlyLong,
+    ["long"],
   );
 });

@@ -14,7 +14,6 @@ import {
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { sqliteStore } from "tidegate/sqlite";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { COUNTS_FILE } from "../../../packages/tidegate/src/stores/sql/sqlite-files.ts";
@@ -122,5 +121,5 @@ faultSuite(
       () =>
         Number(existsSync(`${file}-wal`)),
   },
-  onlyLong,
+  ["long"],
 );

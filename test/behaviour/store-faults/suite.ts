@@ -27,13 +27,13 @@ export type Causes<Site> = {
 
 /**
  * @param start starts an empty store for one test.
- * @param skipSlow the reason to skip the faults that take seconds, or false.
+ * @param slowTags the tags of the faults that take seconds, such as `["long"]`.
  */
 export function faultSuite<Site extends { createStore(): Store }>(
   store: string,
   start: (context: TestContext) => Site | Promise<Site>,
   causes: Causes<Site>,
-  skipSlow: string | false = false,
+  slowTags: string[] = [],
 ): void {
   const rows = (Object.keys(FAULTS) as Name[]).map((name) => ({
     ...(FAULTS[name] as Fault<unknown>),
@@ -42,8 +42,8 @@ export function faultSuite<Site extends { createStore(): Store }>(
 
   function add({ title, pace, run, cause }: (typeof rows)[number]): void {
     if (typeof cause !== "function") return;
-    const skip = (pace === "waits" || pace === "heavy") && skipSlow;
-    test(`${store}: ${title}`, { skip }, async (context) => {
+    const tags = pace === "waits" || pace === "heavy" ? slowTags : [];
+    test(`${store}: ${title}`, { tags }, async (context) => {
       if (pace === "patient") context.onTestFinished(extendTimeouts());
       const site = await start(context);
       const scene = new Scene(site.createStore);

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "tidegate-test-support/code-blocks";
-import { onlyRelease } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
 import { allFiles, ROOT } from "../../tidy/repository-files.ts";
@@ -52,9 +51,9 @@ const { findChangedFiles } = await import(`${ROOT}scripts/testing/changed-files.
 const changed: string[] = findChangedFiles();
 
 for (const { page, blocks } of pages) {
-  const skip = page !== "README.md" && !changed.includes(page) && onlyRelease;
+  const tags = page === "README.md" || changed.includes(page) ? [] : "release";
   test(`the code of ${page} is valid`, () => checkPage(page, blocks));
-  test(`the code of ${page} works`, { skip }, () => runExamples(page, blocks));
+  test(`the code of ${page} works`, { tags }, () => runExamples(page, blocks));
 }
 
 // A syntax error on any page also fails "a wrong import": the compiler then checks no types.

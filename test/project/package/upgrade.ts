@@ -5,8 +5,8 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis } from "tidegate-test-support/redis-server";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
-import type { TestContext } from "vitest";
 
 /** More than the test can use up. No unit returns while it runs. */
 const LIMIT = 1_000_000;
@@ -30,7 +30,7 @@ ${POLICIES.map(
  * @param former directory in which the packages of a release are installed, and `next` that of another.
  */
 export async function upgradeAndRollBack(
-  context: TestContext,
+  context: Scope,
   { former, next }: { former: string; next: string },
 ): Promise<void> {
   const redis = await startRedis();

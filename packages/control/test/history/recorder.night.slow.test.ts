@@ -6,7 +6,6 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
 import type { History } from "../../../server/src/node/history-resources.ts";
@@ -120,41 +119,46 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
 }
 
 for (const kind of ["files of peers", "Redis Cluster"]) {
-  const skip = kind === "Redis Cluster" && (onlyLong || withoutRedis);
-  test(`${kind}: the history of all nodes is added up, and outlasts them`, {
-    skip,
-  }, async (context) => {
-    const directory = temporaryFolder("admin");
-    const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
-    context.onTestFinished(() => redis?.stop());
-    const { timers, jump } = createClock(at("03:00"));
-    const policies = {
-      login: { ...POLICIES.login!, coordination: "local" as const },
-      api: POLICIES.api!,
-    };
-    const peers = await gossipOf(2);
-    const start = (name: string, index: number) => {
-      const asPeer = { ...peers[index], data: { directory: join(directory, name), counts: false } };
-      return startRecording(
-        context,
-        { policies, ...(redis ? { store: redis.url } : asPeer) },
-        timers,
-      );
-    };
-    for (const denied of [2, 4]) {
-      const first = await start("a", 0);
-      const nodes = [first, await start("b", 1)];
-      for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
-      if (redis) jump(10_000);
-      await eventually(async () => {
-        const { key, gaps } = await first.history({ policy: "login", key: "ann" });
-        assert.deepEqual(
-          [key?.denied, key?.limitName, key?.since, gaps],
-          [denied, "short", at("03:00"), []],
+  const options = kind === "Redis Cluster" ? { tags: "long", skip: withoutRedis } : {};
+  test(
+    `${kind}: the history of all nodes is added up, and outlasts them`,
+    options,
+    async (context) => {
+      const directory = temporaryFolder("admin");
+      const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
+      context.onTestFinished(() => redis?.stop());
+      const { timers, jump } = createClock(at("03:00"));
+      const policies = {
+        login: { ...POLICIES.login!, coordination: "local" as const },
+        api: POLICIES.api!,
+      };
+      const peers = await gossipOf(2);
+      const start = (name: string, index: number) => {
+        const asPeer = {
+          ...peers[index],
+          data: { directory: join(directory, name), counts: false },
+        };
+        return startRecording(
+          context,
+          { policies, ...(redis ? { store: redis.url } : asPeer) },
+          timers,
         );
-      });
-      await Promise.all(nodes.map(({ service }) => service.drain()));
-      jump(600_000);
-    }
-  });
+      };
+      for (const denied of [2, 4]) {
+        const first = await start("a", 0);
+        const nodes = [first, await start("b", 1)];
+        for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
+        if (redis) jump(10_000);
+        await eventually(async () => {
+          const { key, gaps } = await first.history({ policy: "login", key: "ann" });
+          assert.deepEqual(
+            [key?.denied, key?.limitName, key?.since, gaps],
+            [denied, "short", at("03:00"), []],
+          );
+        });
+        await Promise.all(nodes.map(({ service }) => service.drain()));
+        jump(600_000);
+      }
+    },
+  );
 }

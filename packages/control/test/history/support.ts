@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
-import { type TestContext, vi } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
+import { vi } from "vitest";
 import type { Configuration } from "../../../server/src/configuration.ts";
 import type { History } from "../../../server/src/node/history-resources.ts";
 import { startNode } from "../../../server/test/frontends/admin/support.ts";
@@ -35,7 +36,7 @@ export function createClock(start: string) {
 }
 
 export async function startRecording(
-  context: TestContext,
+  context: Scope,
   settings: Partial<Configuration>,
   timers: Timers,
 ): Promise<

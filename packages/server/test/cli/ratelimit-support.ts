@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { writeFiles } from "../frontends/envoy/support.ts";
 import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";
@@ -16,7 +16,7 @@ export const limit = (count: number) =>
 
 /** Resolves when the service is ready. Without REDIS_URL, the counts are in memory. */
 export async function startRatelimit(
-  context: TestContext,
+  context: Scope,
   rules: string,
   variables: Record<string, string> = {},
   args = ["ratelimit"],

@@ -20,7 +20,6 @@ import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { afterAll, describe, type TestContext, test } from "vitest";
 import { Database, setMeta } from "../../../src/node/database/database.ts";
@@ -121,11 +120,11 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       );
   });
 
-  for (const [name, start, skip] of [
-    ["one server", startRedis, false],
-    ["a Cluster", startRedisCluster, onlyLong],
+  for (const [name, start, options] of [
+    ["one server", startRedis, {}],
+    ["a Cluster", startRedisCluster, { tags: "long" }],
   ] as const) {
-    test(`adds the counts of all algorithms to ${name}, once`, { skip }, async (t) => {
+    test(`adds the counts of all algorithms to ${name}, once`, options, async (t) => {
       const redis = await start();
       const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
       t.onTestFinished(() => redis.stop());

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { afterAll, type TestContext, test } from "vitest";
 import { systemTimers, type Timers } from "../../../../control/src/base/timers.ts";
@@ -57,7 +56,8 @@ const isBlocked = async (node: Node, key: string) =>
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
-    skip: (kind !== "Redis" && onlyLong) || (kind !== "gossip" && withoutRedis),
+    tags: kind === "Redis" ? [] : "long",
+    skip: kind !== "gossip" && withoutRedis,
   };
 
   test(

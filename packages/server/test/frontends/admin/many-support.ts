@@ -1,6 +1,6 @@
 // A service with plans, for the tests of many overrides.
 
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { createManualTimers } from "../../service-support.ts";
 import { bucket, startNode } from "./support.ts";
@@ -9,7 +9,7 @@ export const api = { limits: bucket(1), plans: { pro: bucket(5), team: bucket(9)
 export const keysOf = (count: number) => Array.from({ length: count }, (_, index) => `c${index}`);
 export const onPlan = (plan: string, keys: readonly string[]) => keys.map((key) => ({ key, plan }));
 
-export async function start(context: TestContext, own: object = {}, settings: object = {}) {
+export async function start(context: Scope, own: object = {}, settings: object = {}) {
   const timers = createManualTimers();
   const { policies } = await createConfiguration({
     policies: { api: { ...api, ...own } },

@@ -6,8 +6,8 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
 import { formatProblem } from "tidegate-schema";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import type { TestContext } from "vitest";
 import { loadConfiguration } from "../../../src/configuration.ts";
 import { protobuf, startTestService } from "../../service-support.ts";
 
@@ -36,7 +36,7 @@ export function writeFiles(files: Record<string, string>): string {
   return directory;
 }
 
-export async function serveFiles(context: TestContext, files: Record<string, string>) {
+export async function serveFiles(context: Scope, files: Record<string, string>) {
   const options = { directory: writeFiles(files), environment: {} };
   const loaded = await loadConfiguration(options);
   const source = { ...options, versions: loaded.versions };

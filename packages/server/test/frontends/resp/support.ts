@@ -3,7 +3,7 @@
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { Redis, type RedisOptions } from "ioredis";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import type { Configuration } from "../../../src/configuration.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 import type { ServicePorts } from "../../../src/service.ts";
@@ -18,7 +18,7 @@ export function encode(...commands: string[]): string {
 }
 
 export async function startResp(
-  context: TestContext,
+  context: Scope,
   settings: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ) {

@@ -1,7 +1,7 @@
 // The HTTP port without a network: sockets in memory, over a fake limiter.
 
 import { Duplex } from "node:stream";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { hashToken } from "../../../src/access/token.ts";
 import { createForwardAuthRoute } from "../../../src/frontends/forward-auth/forward-auth-route.ts";
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
@@ -51,7 +51,7 @@ export class MemorySocket extends Duplex {
 const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0, key: ["ip"] } as ForwardAuthEndpoint;
 
 /** Anonymous callers may check. The token "shop" may also reset. */
-export function openMemoryPort(context: TestContext, overrides: Partial<FrontendContext> = {}) {
+export function openMemoryPort(context: Scope, overrides: Partial<FrontendContext> = {}) {
   const timers = createManualTimers();
   const { options } = createFrontendContext(context, { timers, ...overrides });
   const shop = { tokenHash: [hashToken("shop")], permissions: ["reset"] } as const;

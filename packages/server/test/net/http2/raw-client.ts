@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../../src/net/http2/frames.ts";
@@ -26,7 +26,7 @@ export interface TestServer extends TcpServer {
 
 /** /test/Echo returns its message, /test/Big 100 KB, /test/Hang nothing until told, /test/Stream each message. */
 export async function startTestServer(
-  context: TestContext,
+  context: Scope,
   options: Partial<Http2ServerOptions> = {},
 ): Promise<TestServer> {
   const hanging: (() => void)[] = [];
@@ -105,7 +105,7 @@ export interface RawClient {
 
 /** Connects and sends the preface, with these settings as [number, value]. */
 export async function connectRaw(
-  context: TestContext,
+  context: Scope,
   port: number,
   settings: readonly (readonly [number, number])[] = [],
 ): Promise<RawClient> {

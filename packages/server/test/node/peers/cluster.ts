@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import type { GossipReadiness, PeerReadiness } from "../../../src/node/resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";
@@ -147,7 +147,7 @@ export class ClusterNode {
  * @param text the file of all of them, without `peers.members`.
  */
 export async function withCluster(
-  context: Pick<TestContext, "onTestFinished">,
+  context: Scope,
   text: string,
   work: (nodes: readonly ClusterNode[], add: AddNode) => Promise<void>,
 ): Promise<void> {

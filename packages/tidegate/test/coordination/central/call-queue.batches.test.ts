@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { type Decision, fixedWindow } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
-import { onlyLong, sized } from "tidegate-test-support/size";
+import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { unavailable } from "../../../src/errors.ts";
 import { heapUsed, settledHeapUsed, withHeapLimit } from "../../support/heap-used.ts";
@@ -13,10 +13,10 @@ import { CALLS, createPacedLimiter, range, tally } from "./paced-limiter.ts";
 
 for (const coordination of ["central", "hybrid"] as const) {
   for (const [name, call] of Object.entries(CALLS)) {
-    const skip = name !== "checks" && onlyLong;
+    const tags = name === "checks" ? [] : "long";
 
     test(`a batch of ${name} outlasts the timeout, and is served (${coordination})`, {
-      skip,
+      tags,
     }, async () => {
       const { limiter, advanceMs, events } = createPacedLimiter({
         coordination,
@@ -28,7 +28,7 @@ for (const coordination of ["central", "hybrid"] as const) {
       assert.deepEqual(events, { shed: 0, opened: 0 });
     });
 
-    test(`trap 32: a flood of ${name} gets its limit (${coordination})`, { skip }, async () => {
+    test(`trap 32: a flood of ${name} gets its limit (${coordination})`, { tags }, async () => {
       const { paced, limiter } = createPacedLimiter({ coordination });
       await assertFloodIsLimited(paced, (keys) =>
         Promise.all(keys.map(async (key) => (await call(limiter, { policy: "api", key })).allowed)),

@@ -2,7 +2,7 @@
 // again within a few rounds, and no key stays locked for longer than its bucket takes to fill.
 
 import assert from "node:assert/strict";
-import { isRelease, onlyLong, sized } from "tidegate-test-support/size";
+import { isRelease, sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
@@ -64,8 +64,8 @@ const PARTITION_SECONDS = sized(20, 5);
 const SEEDS = isRelease ? [1, 2] : [1];
 
 for (const [name, sides] of Object.entries(SIDES)) {
-  const skip = sides.length > 2 && onlyLong;
-  test(`${name}, "full": each side enforces the whole limit`, { skip }, async () => {
+  const tags = sides.length > 2 ? "long" : [];
+  test(`${name}, "full": each side enforces the whole limit`, { tags }, async () => {
     for (const seed of SEEDS) {
       const cluster = await createCluster("full", seed);
       const load = loadOf(seed);
@@ -85,7 +85,7 @@ for (const [name, sides] of Object.entries(SIDES)) {
     }
   });
 
-  test(`${name}, "share": all sides together keep the limit`, { skip }, async () => {
+  test(`${name}, "share": all sides together keep the limit`, { tags }, async () => {
     for (const seed of SEEDS) {
       const cluster = await createCluster("share", seed);
       const load = loadOf(seed);

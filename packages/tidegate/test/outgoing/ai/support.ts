@@ -1,6 +1,6 @@
 import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
-import type { TestContext } from "vitest";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { createManualTimer } from "../../middleware/manual-timer.ts";
 
 const bucket = (unit: string, capacity = 500_000) =>
@@ -40,7 +40,7 @@ export const usage = (prompt_tokens: number, completion_tokens: number) => ({
 });
 export const said = (content: string) => ({ choices: [{ delta: { content } }] });
 
-export function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
+export function setUp(t: Scope, options: Partial<BudgetOptions> = {}) {
   const clock = manualClock();
   const timer = createManualTimer(clock);
   const { limiter = createLimiter({ policies, clock, internal: { timer } }) } = options;

@@ -8,7 +8,6 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
-import { onlyLong } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { afterAll, type TestContext, test } from "vitest";
 import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
@@ -78,10 +77,10 @@ const DELETIONS: Record<string, (file: string) => string[]> = {
 };
 
 for (const [name, pathsOf] of Object.entries(DELETIONS)) {
-  const skip = name !== "file" && onlyLong;
+  const tags = name === "file" ? [] : "long";
 
   test(`the ${name} is deleted: a running process keeps the counts, and shares them`, {
-    skip,
+    tags,
   }, async (context) => {
     const { limiter, take, directory, file } = open(context);
     const [idle, closing] = [open(context, directory), open(context, directory)];

@@ -1,7 +1,6 @@
 // On links of bounded bandwidth, gossip recovers from a stall or a restart while the requests go on.
 
 import assert from "node:assert/strict";
-import { onlyRelease } from "tidegate-test-support/size";
 import { test } from "vitest";
 import type { Cluster } from "../cluster.ts";
 import { createCluster, month, remaining } from "../quota-cluster.ts";
@@ -56,10 +55,10 @@ const FAULTS = {
 };
 
 for (const [name, causeFault] of Object.entries(FAULTS)) {
-  const skip = name === "restart" ? onlyRelease : false;
+  const tags = name === "restart" ? "release" : [];
 
   test(`after a ${name}, a node gets all counts, and messages arrive within a round again`, {
-    skip,
+    tags,
   }, async () => {
     const policies = { api: { limits: month(1_000) } };
     const cluster = await createCluster({ policies, interval: "100ms" });
