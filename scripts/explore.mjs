@@ -36,7 +36,9 @@ async function drawSeeds(minutes, files) {
   const server = ensureRedisServer("The random tests") ?? process.exit(1);
   const env = { ...process.env, TIDEGATE_REDIS_SERVER: server };
   process.exit(
-    await runNode(["scripts/testing/explore-seeds.mjs", String(minutes), ...files], env),
+    await runNode(["scripts/testing/explore-seeds.mjs", String(minutes), ...files], env, {
+      isLauncher: true,
+    }),
   );
 }
 

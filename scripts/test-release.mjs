@@ -13,7 +13,8 @@ const env = {
   TIDEGATE_TEST_RELEASE: "1",
   ...(seed && { TIDEGATE_TEST_SEED: seed }),
 };
-const run = (script, ...args) => runNode([join(root, "scripts", script), ...args, ...options], env);
+const run = (script, ...args) =>
+  runNode([join(root, "scripts", script), ...args, ...options], env, { isLauncher: true });
 
 const outside = paths.filter((path) => path.startsWith("test/outside"));
 const inside = paths.filter((path) => !outside.includes(path));

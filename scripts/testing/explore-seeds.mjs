@@ -2,7 +2,7 @@
 // the pinned Node, so explore.mjs starts it.
 
 import { randomInt } from "node:crypto";
-import { readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { cacheDirectory } from "../programs/install-once.mjs";
 import { findRandomTests } from "./random-tests.mjs";
 import { fromRoot, runVitest } from "./run-vitest.mjs";
@@ -10,6 +10,7 @@ import { fromRoot, runVitest } from "./run-vitest.mjs";
 const ALL_TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
 /** These files share a seed. A larger group would go on for longer after the time is over. */
 const FILES_PER_RUN = 6;
+const RUN_TIMEOUT_MS = 20 * 60_000;
 const RESULTS = cacheDirectory(`explore-${process.pid}.json`);
 
 const [minutes, ...patterns] = process.argv.slice(2);
@@ -51,10 +52,12 @@ async function run(paths, full) {
   const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
   const reporters = ["--reporter=./scripts/testing/reporter.mjs", "--reporter=json"];
   const options = [...reporters, `--outputFile.json=${RESULTS}`];
-  const code = await runVitest({ paths, options, seed: String(seed) }, { ...process.env, ...size });
+  const env = { ...process.env, ...size };
+  const code = await runVitest({ paths, options, seed: String(seed) }, env, RUN_TIMEOUT_MS);
 
-  const { testResults } = JSON.parse(readFileSync(RESULTS, "utf8"));
-  rmSync(RESULTS);
+  // If Vitest was killed, it has written no results.
+  const { testResults = [] } = existsSync(RESULTS) ? JSON.parse(readFileSync(RESULTS, "utf8")) : {};
+  rmSync(RESULTS, { force: true });
   const failed = testResults.flatMap(({ name, assertionResults }) =>
     assertionResults
       .filter(({ status }) => status === "failed")

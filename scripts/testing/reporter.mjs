@@ -4,6 +4,11 @@
 import { relative } from "node:path";
 import { DefaultReporter } from "vitest/node";
 
+const LEFT_OUT = {
+  long: process.env.TIDEGATE_TEST_LONG !== "1",
+  release: process.env.TIDEGATE_TEST_RELEASE !== "1",
+};
+
 export default class Reporter extends DefaultReporter {
   printTestModule(module) {
     const counts = countTests([module]);
@@ -18,6 +23,10 @@ export default class Reporter extends DefaultReporter {
     const counts = countTests(modules);
     counts.failed += unhandledErrors.length;
     this.log(describe(counts));
+
+    if (counts.passed + counts.failed === 0) {
+      this.log("No test has run. Check the name that you gave, or add --long.");
+    }
   }
 
   /** The last line of onTestRunEnd() replaces this summary. */
@@ -34,7 +43,7 @@ function countTests(modules) {
 
     for (const test of module.children.allTests()) {
       const { state } = test.result();
-      const isOfLongerRun = state === "skipped" && test.tags.length > 0;
+      const isOfLongerRun = state === "skipped" && test.tags.some((tag) => LEFT_OUT[tag]);
       if (!isOfLongerRun) counts[state] += 1;
     }
   }

@@ -3,6 +3,7 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { whenOrphaned } from "../setup/orphaned.mjs";
 import { root } from "../setup/packages.mjs";
 import { pinnedNode } from "../setup/pinned-node.mjs";
@@ -12,13 +13,15 @@ const COMPILE_CACHE = join(root, "node_modules", ".cache", "compiled");
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"];
 /** The time for a step to clean up after a signal. A test in an endless loop never does. */
 const GRACE_MS = 3_000;
+const POLL_MS = 50;
 
 /**
  * Runs Node in the repository, and resolves with its exit code. After a signal, or if npm is killed, it ends this
  * process too.
  * @param timeoutMs ends a step that hangs, with the code 1.
+ * @param isLauncher whether the step calls this function itself. It then needs more time to clean up.
  */
-export async function runNode(args, env, { timeoutMs } = {}) {
+export async function runNode(args, env, { timeoutMs, isLauncher = false } = {}) {
   // In a process group of its own, the step can be ended together with all servers that it has started.
   const child = spawn(pinnedNode(), args, {
     cwd: root,
@@ -30,7 +33,7 @@ export async function runNode(args, env, { timeoutMs } = {}) {
   let received;
   const stop = (signal) => {
     signalGroup(child, signal);
-    setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS).unref();
+    setTimeout(() => signalGroup(child, "SIGKILL"), isLauncher ? 4 * GRACE_MS : GRACE_MS).unref();
   };
   const onSignal = (signal) => {
     received = signal;
@@ -51,7 +54,7 @@ export async function runNode(args, env, { timeoutMs } = {}) {
     child.on("exit", resolve).on("error", reject),
   );
 
-  signalGroup(child, "SIGKILL");
+  await endGroup(child);
   for (const signal of SIGNALS) process.off(signal, onSignal);
   stopWatching();
   clearTimeout(deadline);
@@ -60,11 +63,23 @@ export async function runNode(args, env, { timeoutMs } = {}) {
   return code ?? 1;
 }
 
+/** Ends the processes that a step has left. They get a moment to stop their servers, which may be in other groups. */
+async function endGroup(child) {
+  const deadline = performance.now() + GRACE_MS;
+  let isLeft = signalGroup(child, "SIGTERM");
+  while (isLeft && performance.now() < deadline) {
+    await sleep(POLL_MS);
+    isLeft = signalGroup(child, 0);
+  }
+  if (isLeft) signalGroup(child, "SIGKILL");
+}
+
+/** Returns whether a process has received the signal. The signal 0 only tests that. */
 function signalGroup(child, signal) {
   try {
-    process.kill(-child.pid, signal);
+    return process.kill(-child.pid, signal);
   } catch {
     // The group is empty, or this is Windows, which has none.
-    child.kill(signal);
+    return child.kill(signal);
   }
 }

@@ -11,6 +11,16 @@ const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
 /** Vitest's own timeouts cannot interrupt an endless loop. */
 const TIMEOUT_MS = (process.env.TIDEGATE_TEST_RELEASE === "1" ? 240 : 90) * 60_000;
 
+/** The value of these options may look like a path. */
+const WITH_VALUE = [
+  "-t",
+  "--testNamePattern",
+  "--exclude",
+  "--config",
+  "--dir",
+  "--coverage.include",
+];
+
 /**
  * Splits the arguments of a script.
  * @returns `paths`, the files and folders that exist, from the root of the repository; the `seed` of `--seed`; and
@@ -25,7 +35,7 @@ export function readArguments(given) {
   while (rest.length > 0) {
     const argument = rest.shift();
     if (argument === "--seed") result.seed = readSeed(rest.shift());
-    else if (argument === "-t") result.options.push(argument, rest.shift() ?? "");
+    else if (WITH_VALUE.includes(argument)) result.options.push(argument, rest.shift() ?? "");
     else if (existsSync(argument)) result.paths.push(fromRoot(argument));
     else result.options.push(argument);
   }
@@ -44,7 +54,7 @@ function readSeed(text = "") {
 }
 
 /** Runs the tests, and resolves with the exit code. See readArguments(). */
-export async function runVitest({ paths, options, seed }, env) {
+export async function runVitest({ paths, options, seed }, env, timeoutMs = TIMEOUT_MS) {
   const has = (prefix) => options.some((option) => option.startsWith(prefix));
   const isInteractive = has("--watch") || has("--inspect");
   const args = [VITEST, has("--watch") ? "watch" : "run", ...paths, ...options];
@@ -59,9 +69,14 @@ export async function runVitest({ paths, options, seed }, env) {
   const removeFolder = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   process.on("exit", removeFolder);
 
-  const variables = { ...env, TMPDIR: folder, TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED };
+  const variables = {
+    ...env,
+    TMPDIR: folder,
+    TEMP: folder,
+    TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED,
+  };
   const code = await runNode(args, variables, {
-    timeoutMs: isInteractive ? undefined : TIMEOUT_MS,
+    timeoutMs: isInteractive ? undefined : timeoutMs,
   });
 
   process.off("exit", removeFolder);
