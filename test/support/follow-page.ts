@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { relative } from "node:path";
+import { expect } from "vitest";
 import { ROOT } from "../tidy/repository-files.ts";
 import { codeBlocks } from "./code-blocks.ts";
 import { Terminal } from "./terminal.ts";
@@ -11,9 +12,8 @@ type Steps = (terminal: Terminal, block: (text: string) => string) => Promise<vo
 
 export async function followPage(page: string, steps: Steps, tries = 3): Promise<void> {
   const blocks = codeBlocks(page);
-  const unused = new Set(
-    blocks.filter(({ flags }) => flags.test === relative(ROOT, process.argv[1]!)),
-  );
+  const testFile = relative(ROOT, expect.getState().testPath!);
+  const unused = new Set(blocks.filter(({ flags }) => flags.test === testFile));
   const terminal = new Terminal();
   try {
     await steps(terminal, (text) => {

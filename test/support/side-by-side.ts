@@ -52,7 +52,7 @@ export function usePackages(...pins: string[]): NodeJS.Require {
 }
 
 /** Stops `Date` and the timers at START_MS. Returns a function that moves them, a millisecond at a time. */
-export function fakeTime(t: TestContext): (ms: number) => Promise<void> {
+export function fakeTime(): (ms: number) => Promise<void> {
   vi.useFakeTimers({
     toFake: ["Date", "setTimeout", "clearTimeout", "setInterval", "clearInterval"],
     now: START_MS,
@@ -71,7 +71,7 @@ export function elapsed(ms: number): Promise<void> {
 }
 
 /** Stops only `Date`, for tests with real connections. Returns a function that moves it. */
-export function fakeDate(t: TestContext): (ms: number) => void {
+export function fakeDate(): (ms: number) => void {
   vi.useFakeTimers({ toFake: ["Date"], now: START_MS });
   return (ms) => vi.advanceTimersByTime(ms);
 }

@@ -8,7 +8,7 @@ import { text } from "node:stream/consumers";
 import { createLimiter, tokenBucket } from "tidegate";
 import { type LimitFetchOptions, limitFetch } from "tidegate/fetch";
 import { describe, type TestContext, test } from "vitest";
-import { install } from "../versions/install.ts";
+import { installForSuite } from "../versions/install.ts";
 import { TLS_FILES } from "./addresses.ts";
 import { startProxies } from "./proxies.ts";
 
@@ -91,8 +91,8 @@ async function start(t: TestContext, denials: number, options: Partial<LimitFetc
 }
 
 describe("limitFetch with real clients", { tags: "release" }, () => {
-  const project = install(...Object.keys(SDKS), ...FETCHES, FORM_DATA);
-  const load = (name: string) => project.require(name.replace(/@[\d.]+$/, ""));
+  const require = installForSuite(...Object.keys(SDKS), ...FETCHES, FORM_DATA);
+  const load = (name: string) => require(name.replace(/@[\d.]+$/, ""));
 
   for (const [name, post] of Object.entries(SDKS)) {
     test(`${name}: a denied POST is repeated with its body, and carried out once`, async (t) => {

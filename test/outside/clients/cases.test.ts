@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { eventually } from "tidegate-test-support/eventually";
-import { afterAll, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { parse } from "yaml";
 import { read } from "../../tidy/repository-files.ts";
 import { startAddresses, TLS_FILES } from "./addresses.ts";
@@ -56,20 +56,31 @@ const addresses = await startAddresses({
 afterAll(() => addresses.close());
 
 for (const [name, steps] of Object.entries(table.cases)) {
-  test(name, async (t) => {
-    Object.assign(addresses.proxy, { isConnected: true, isCut: false, isHung: false, bodies: [] });
-    const startedMs = performance.now();
-    const runs = drivers.map(
-      (driver): Run => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
-    );
-    for (const step of steps) {
-      if (typeof step.service === "string") await changeService(step.service);
-      // The bursts of the others could keep the service from answering a client at all, which is an outage.
-      else if (step.burst) for (const run of runs) await (run.failure ?? attempt(run, step));
-      else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
+  describe(name, () => {
+    let runs: Run[];
+
+    beforeAll(async () => {
+      Object.assign(addresses.proxy, {
+        isConnected: true,
+        isCut: false,
+        isHung: false,
+        bodies: [],
+      });
+      const startedMs = performance.now();
+      runs = drivers.map(
+        (driver): Run => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
+      );
+      for (const step of steps) {
+        if (typeof step.service === "string") await changeService(step.service);
+        // The bursts of the others could keep the service from answering a client at all, which is an outage.
+        else if (step.burst) for (const run of runs) await (run.failure ?? attempt(run, step));
+        else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
+      }
+    });
+
+    for (const [index, driver] of drivers.entries()) {
+      test(driver.name, () => assert.ifError(runs[index]!.failure));
     }
-    for (const { driver, failure } of runs)
-      await t.test(driver.name, () => assert.ifError(failure));
   });
 }
 

@@ -42,6 +42,15 @@ const INTERRUPTIONS = {
   "time limit of Dramatiq": ["actors.wait.send_with_options(args=[key], time_limit=4000)"],
 };
 
+/** Runs one step of a long test, and names it in a failure. */
+async function runStep(name: string, step: () => Promise<void>): Promise<void> {
+  try {
+    await step();
+  } catch (cause) {
+    throw new Error(`${name}: ${cause}`, { cause });
+  }
+}
+
 test(
   "workers pause after a 429, tasks outlast a long denial, and an interrupted task releases its permit",
   { tags: "release" },
@@ -89,7 +98,7 @@ test(
       await eventually(() => assert.equal(calls.length, 4));
       for (const [name, [start, interrupt]] of Object.entries(INTERRUPTIONS))
         for (const state of ["waiting", "working"])
-          await t.test(`${name}, while ${state}`, async () => {
+          await runStep(`${name}, while ${state}`, async () => {
             const request = { policy: "hourly", key: `${name} ${state}` };
             const holds = (count: number) =>
               eventually(async () =>

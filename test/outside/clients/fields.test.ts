@@ -3,7 +3,8 @@
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
-import { afterAll, type TestContext, test } from "vitest";
+import { suiteScope } from "tidegate-test-support/suite-scope";
+import { afterAll, test } from "vitest";
 import * as results from "../../../packages/server/src/calls/results.ts";
 import { startRespServer } from "../../../packages/server/src/frontends/resp/resp-server.ts";
 import {
@@ -28,7 +29,7 @@ const REQUEST = { policy: "api", key: "ada" };
 const HELD = { id: "r", requests: [REQUEST] };
 const DATE = /^2027-/;
 
-const { limiter, access, http, grpc, url } = await startFrontends({ after } as TestContext);
+const { limiter, access, http, grpc, url } = await startFrontends(suiteScope());
 access.update(ALL_PERMISSIONS);
 
 /** Each number and string is unique. Only one flag is true, so that no two fields can be swapped. */

@@ -9,6 +9,7 @@ import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { freePort } from "tidegate-test-support/free-port";
+import { runAtMost } from "tidegate-test-support/run-at-most";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { afterAll, describe, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
@@ -35,8 +36,10 @@ async function run(folder: string, ...command: string[]): Promise<void> {
   );
 }
 
-// The installation of the page waits for the network, so the others run meanwhile.
+// The installation of the page waits for the network, so the others run meanwhile, one at a time.
 describe("the Python client", { concurrent: true }, () => {
+  runAtMost(2);
+
   test("docs/start/python.md leads to a 429", () =>
     followPage("docs/start/python.md", async (terminal, block) => {
       // Only the packages of the page, without the time to compile all their modules.

@@ -1,7 +1,6 @@
 // docs/coming-from/bottleneck.md, beside Bottleneck. Both get the same jobs, and the tests compare when they start.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { Redis } from "ioredis";
 import {
   concurrency,
@@ -28,7 +27,7 @@ import {
   sharedLimiterOf,
   usePackages,
 } from "tidegate-test-support/side-by-side";
-import { type TestContext, vi } from "vitest";
+import { test, vi } from "vitest";
 
 const { createBottleneck } = await importWrapper("docs/coming-from/bottleneck.md");
 const require = usePackages("bottleneck@2.19.5");
@@ -51,8 +50,8 @@ const permits = (limit: number) => concurrency({ limit, ttl: "30s" });
  * Gives each limiter the same jobs at once, and returns their starts in milliseconds. These are rounded down to 100,
  * because Bottleneck takes some timers for each step.
  */
-async function startsOf(t: TestContext, jobs: number, workMs: number, create: () => Submit[]) {
-  const pass = fakeTime(t);
+async function startsOf(jobs: number, workMs: number, create: () => Submit[]) {
+  const pass = fakeTime();
   const all = create().map((submit) => {
     const starts: number[] = [];
     const work = () => {
@@ -66,11 +65,11 @@ async function startsOf(t: TestContext, jobs: number, workMs: number, create: ()
   return all;
 }
 
-test("the wrapper starts its jobs at the same times, under random options", async (t) => {
+test("the wrapper starts its jobs at the same times, under random options", async () => {
   const times = fc.constantFrom(0, 100, 300, 1_000);
   const drawn = fc.record({ minTime: times, maxConcurrent: fc.integer({ min: 1, max: 5 }) });
   for (const [options, workMs] of await fc.sample(fc.tuple(drawn, times), { numRuns: 10 })) {
-    const [old, own] = await startsOf(t, 8, workMs, () => [
+    const [old, own] = await startsOf(8, workMs, () => [
       theirs(options),
       createBottleneck(options).schedule,
     ]);
@@ -98,24 +97,24 @@ test("in an outage, neither the wrapper nor the original starts a job", async (t
   assert.equal(work.mock.calls.length, 2);
 });
 
-row("`minTime: 100`", async (t) => {
-  const starts = await startsOf(t, 4, 0, () => [
+row("`minTime: 100`", async () => {
+  const starts = await startsOf(4, 0, () => [
     theirs({ minTime: 100 }),
     ours(limiterOf([paced(1)])),
   ]);
   assert.deepEqual(starts, Array(2).fill([0, 100, 200, 300]));
 });
 
-row("`maxConcurrent: 5`", async (t) => {
-  const starts = await startsOf(t, 7, 1_000, () => [
+row("`maxConcurrent: 5`", async () => {
+  const starts = await startsOf(7, 1_000, () => [
     theirs({ maxConcurrent: 5 }),
     ours(limiterOf([permits(5)])),
   ]);
   assert.deepEqual(starts, Array(2).fill([0, 0, 0, 0, 0, 1_000, 1_000]));
 });
 
-row("`reservoir` with `reservoirRefreshInterval`", async (t) => {
-  const [bottlenecks, logs, windows] = await startsOf(t, 5, 0, () => [
+row("`reservoir` with `reservoirRefreshInterval`", async () => {
+  const [bottlenecks, logs, windows] = await startsOf(5, 0, () => [
     theirs({ reservoir: 2, reservoirRefreshAmount: 2, reservoirRefreshInterval: 5_000 }),
     ours(limiterOf([slidingLog({ limit: 2, window: "5s" })])),
     ours(limiterOf([fixedWindow({ limit: 2, window: "5s" })])),
@@ -124,9 +123,9 @@ row("`reservoir` with `reservoirRefreshInterval`", async (t) => {
   assert.deepEqual(windows, [0, 0, 2_000, 2_000, 7_000], "twice the calls in the first 5 s");
 });
 
-row("`reservoir` with `reservoirIncreaseInterval`", async (t) => {
+row("`reservoir` with `reservoirIncreaseInterval`", async () => {
   const increase = { reservoirIncreaseAmount: 2, reservoirIncreaseInterval: 1_000 };
-  const starts = await startsOf(t, 7, 0, () => [
+  const starts = await startsOf(7, 0, () => [
     theirs({ reservoir: 3, reservoirIncreaseMaximum: 3, ...increase }),
     ours(limiterOf([tokenBucket({ capacity: 3, refill: "2/s" })])),
   ]);
@@ -136,9 +135,9 @@ row("`reservoir` with `reservoirIncreaseInterval`", async (t) => {
   ]);
 });
 
-row("`weight`", async (t) => {
+row("`weight`", async () => {
   const weighed = concurrency({ limit: 6, ttl: "30s", unit: "weight" });
-  const [bottlenecks, byUnit, plain] = await startsOf(t, 3, 1_000, () => [
+  const [bottlenecks, byUnit, plain] = await startsOf(3, 1_000, () => [
     theirs({ minTime: 100, maxConcurrent: 6 }, { weight: 3 }),
     ours(limiterOf([paced(), weighed]), { ...ADA, cost: { weight: 3 } }),
     ours(limiterOf([paced(), permits(6)]), { ...ADA, cost: 3 }),
@@ -147,8 +146,8 @@ row("`weight`", async (t) => {
   assert.deepEqual(plain, [0, 300, 1_000], "a plain cost slows the pace too");
 });
 
-row("`Bottleneck.Group`", async (t) => {
-  const starts = await startsOf(t, 4, 0, () => {
+row("`Bottleneck.Group`", async () => {
+  const starts = await startsOf(4, 0, () => {
     const group = new (require("bottleneck").Group)({ minTime: 100 });
     const limiter = limiterOf([paced()]);
     return [
@@ -159,8 +158,8 @@ row("`Bottleneck.Group`", async (t) => {
   assert.deepEqual(starts, Array(2).fill([0, 0, 100, 100]));
 });
 
-row("`chain`", async (t) => {
-  const starts = await startsOf(t, 3, 1_000, () => {
+row("`chain`", async () => {
+  const starts = await startsOf(3, 1_000, () => {
     const chained = bottleneck({ maxConcurrent: 2 }).chain(bottleneck({ minTime: 100 }));
     const limiter = limiterOf([permits(2)]);
     limiter.setPolicy("all", { limits: [paced()] });
@@ -171,13 +170,13 @@ row("`chain`", async (t) => {
 
 row('`datastore: "ioredis"`', async (t) => {
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const options = { id: "api", datastore: "ioredis", Redis, clientOptions: { port: redis.port } };
   const bottlenecks = [0, 1].map(() => bottleneck({ ...options, reservoir: 2 }));
   const limits = [slidingLog({ limit: 2, window: "1h" })];
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits }));
   t.onTestFinished(async () => {
     await Promise.all(bottlenecks.map((one) => one.disconnect()));
-    await redis.stop();
   });
   const runs = await inTurn([0, 1, 0], async (node) => {
     const hasRoom = await bottlenecks[node].check();
@@ -187,8 +186,8 @@ row('`datastore: "ioredis"`', async (t) => {
   assert.deepEqual(runs.flat(), [true, true, true, true, false, false]);
 });
 
-row("`updateSettings`", async (t) => {
-  const starts = await startsOf(t, 3, 5_000, () => {
+row("`updateSettings`", async () => {
+  const starts = await startsOf(3, 5_000, () => {
     const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
     elapsed(1_000).then(() => {
       old.updateSettings({ maxConcurrent: 3 });
@@ -200,17 +199,17 @@ row("`updateSettings`", async (t) => {
   assert.ok(starts[1]!.length === 3 && starts[1]![2]! <= 2_000, `${starts[1]}`);
 });
 
-row("`highWater`, `strategy`", async (t) => {
+row("`highWater`, `strategy`", async () => {
   const { OVERFLOW } = require("bottleneck").strategy;
-  const starts = await startsOf(t, 6, 1_000, () => [
+  const starts = await startsOf(6, 1_000, () => [
     theirs({ maxConcurrent: 1, highWater: 2, strategy: OVERFLOW }),
     ours(limiterOf([permits(1)]), ADA, { maxWait: "2500ms" }),
   ]);
   assert.deepEqual(starts, Array(2).fill([0, 1_000, 2_000]));
 });
 
-row("`expiration`", async (t) => {
-  const pass = fakeTime(t);
+row("`expiration`", async () => {
+  const pass = fakeTime();
   const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
   // AbortSignal.timeout() does not follow fake timers.
   const timeout = (ms: number) => {
@@ -236,10 +235,10 @@ row("`expiration`", async (t) => {
     );
 });
 
-row("`stop`", async (t) => {
+row("`stop`", async () => {
   const stoppedMs: number[] = [];
   const note = (index: number) => () => (stoppedMs[index] = Date.now() - START_MS);
-  const starts = await startsOf(t, 2, 1_000, () => {
+  const starts = await startsOf(2, 1_000, () => {
     const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
     elapsed(500).then(() => [old.stop().then(note(0)), limiter.close().then(note(1))]);
     return [(work) => old.schedule(work), ours(limiter)];

@@ -8,7 +8,8 @@ import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { inTurn } from "tidegate-test-support/side-by-side";
-import { type TestContext, test } from "vitest";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { beforeAll, describe, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
 
@@ -54,15 +55,15 @@ interface Status {
 }
 
 /** Starts both services on one Redis. Returns their addresses, the original's first. */
-async function startBoth(t: TestContext) {
+async function startBoth(scope: Scope) {
   const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
+  scope.onTestFinished(() => redis.stop());
   const variables = {
     REDIS_SOCKET_TYPE: "tcp",
     REDIS_URL: `127.0.0.1:${redis.port}`,
     USE_PROMETHEUS: "true",
   };
-  const own = await startRatelimit(t, RULES, variables);
+  const own = await startRatelimit(scope, RULES, variables);
   const [PORT, GRPC_PORT, DEBUG_PORT, metrics] = await inTurn(
     [1, 2, 3, 4],
     async () => `${await freePort()}`,
@@ -81,7 +82,7 @@ async function startBoth(t: TestContext) {
     DEBUG_PORT,
   };
   const original = spawn("service_cmd", { env, stdio: "ignore" });
-  t.onTestFinished(() => {
+  scope.onTestFinished(() => {
     original.kill("SIGKILL");
   });
   const urls = [`http://127.0.0.1:${PORT}`, own.url("http")];
@@ -172,25 +173,32 @@ const DIFFERENT: [feature: string, calls: Call[], last: [string, string]][] = [
   ["* in a key", ["starry=a"], ["200, OK 1/2 YEAR", "200, OK 0/0"]],
 ];
 
-test("the features of envoyproxy/ratelimit", async (t) => {
-  const { redis, urls, health, metricUrls } = await startBoth(t);
+describe("the features of envoyproxy/ratelimit", () => {
+  const scope = suiteScope();
+  let both: Awaited<ReturnType<typeof startBoth>>;
+  beforeAll(async () => {
+    both = await startBoth(scope);
+  });
+
   for (const [feature, calls, last] of ALIKE) {
-    await t.test(`alike: ${feature}`, async () => {
-      const [original, own] = await inTurn(urls, (url) => answersOf(url, calls));
+    test(`alike: ${feature}`, async () => {
+      const [original, own] = await inTurn(both.urls, (url) => answersOf(url, calls));
       assert.deepEqual([own, own!.at(-1)], [original, last]);
     });
   }
+
   for (const [feature, calls, last] of DIFFERENT) {
-    await t.test(`different: ${feature}`, async () => {
+    test(`different: ${feature}`, async () => {
       assert.deepEqual(
-        await inTurn(urls, async (url) => (await answersOf(url, calls)).at(-1)),
+        await inTurn(both.urls, async (url) => (await answersOf(url, calls)).at(-1)),
         last,
       );
     });
   }
-  await t.test("the windows of all units are counted from 1970", async () => {
+
+  test("the windows of all units are counted from 1970", async () => {
     for (const [unit, seconds] of Object.entries(SECONDS)) {
-      for (const url of urls) {
+      for (const url of both.urls) {
         const from = Math.floor(Date.now() / 1_000);
         const left = Number.parseFloat(
           (await send(url, `${unit}=a`)).statuses[0]!.durationUntilReset!,
@@ -203,29 +211,31 @@ test("the features of envoyproxy/ratelimit", async (t) => {
       }
     }
   });
-  await t.test(
-    "the metrics of a rule are equal, except that a denied cost is over the limit in full",
-    async () => {
-      const calls = [7, 2, 3].map((hitsAddend): Call => ["counted=a", { hitsAddend }]);
-      await inTurn(urls, (url) => answersOf(url, calls));
-      const countsAt = async (url: string) => {
-        const series = [...readSeries(await (await fetch(`${url}/metrics`)).text())];
-        return ["total_hits", "within_limit", "near_limit", "over_limit"].map(
-          (name) =>
-            series.find(([one]) => one.includes(`_${name}{`) && one.includes("counted_a"))?.[1],
-        );
-      };
-      await eventually(async () =>
-        assert.deepEqual(await inTurn(metricUrls, countsAt), [
-          [12, 9, 2, 2],
-          [12, 9, 1, 3],
-        ]),
+
+  test("the metrics of a rule are equal, except that a denied cost is over the limit in full", async () => {
+    const calls = [7, 2, 3].map((hitsAddend): Call => ["counted=a", { hitsAddend }]);
+    await inTurn(both.urls, (url) => answersOf(url, calls));
+    const countsAt = async (url: string) => {
+      const series = [...readSeries(await (await fetch(`${url}/metrics`)).text())];
+      return ["total_hits", "within_limit", "near_limit", "over_limit"].map(
+        (name) =>
+          series.find(([one]) => one.includes(`_${name}{`) && one.includes("counted_a"))?.[1],
       );
-    },
-  );
-  await t.test("without Redis, calls fail and the health check passes", async () => {
-    process.kill(redis.pid, "SIGKILL");
-    assert.deepEqual(await inTurn(urls, (url) => answersOf(url, ["user=h"])), [["400"], ["400"]]);
-    assert.deepEqual(await health(), [200, 200]);
+    };
+    await eventually(async () =>
+      assert.deepEqual(await inTurn(both.metricUrls, countsAt), [
+        [12, 9, 2, 2],
+        [12, 9, 1, 3],
+      ]),
+    );
+  });
+
+  test("without Redis, calls fail and the health check passes", async () => {
+    process.kill(both.redis.pid, "SIGKILL");
+    assert.deepEqual(await inTurn(both.urls, (url) => answersOf(url, ["user=h"])), [
+      ["400"],
+      ["400"],
+    ]);
+    assert.deepEqual(await both.health(), [200, 200]);
   });
 });

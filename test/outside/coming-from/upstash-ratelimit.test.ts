@@ -15,7 +15,7 @@ import {
   sharedLimiterOf,
   usePackages,
 } from "tidegate-test-support/side-by-side";
-import { afterAll, beforeAll, beforeEach, type TestContext, test, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, test, vi } from "vitest";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { startRestFront, TOKEN } from "../runtimes/rest-front.ts";
 
@@ -67,11 +67,10 @@ const AGES = fixedWindow({ limit: 10, window: "36500d" });
  * cost.
  */
 async function compare(
-  t: TestContext,
   [algorithm, limit]: [Parameters<typeof upstash>[0], Limit],
   steps: (number | [number, number])[],
 ) {
-  const pass = fakeDate(t);
+  const pass = fakeDate();
   const [old, limiter] = [upstash(algorithm, { ephemeralCache: false }), limiterOf([limit])];
   const pairs = await inTurn(steps, async (step) => {
     const [ms, cost] = typeof step === "number" ? [0, step] : step;
@@ -85,15 +84,14 @@ async function compare(
   return [0, 1].map((side) => pairs.map((pair) => pair[side]));
 }
 
-row(['`fixedWindow(10, "10 s")`', "`success`"], async (t) => {
-  const lefts = await compare(t, [FIXED, TEN], [9, 1, 1, [6_999, 1], [1, 1]]);
+row(['`fixedWindow(10, "10 s")`', "`success`"], async () => {
+  const lefts = await compare([FIXED, TEN], [9, 1, 1, [6_999, 1], [1, 1]]);
   assert.deepEqual(lefts, Array(2).fill([1, 0, "no", "no", 9]));
 });
 
-row('`slidingWindow(10, "10 s")`', async (t) => {
+row('`slidingWindow(10, "10 s")`', async () => {
   const leftsOf = (limit: number) =>
     compare(
-      t,
       [["slidingWindow", limit, "10 s"], slidingWindow({ limit, window: "10s" })],
       [limit, 1, [9_200, 1]],
     );
@@ -107,8 +105,8 @@ row('`slidingWindow(10, "10 s")`', async (t) => {
   ]);
 });
 
-test("the wrapper allows as many calls as the original: even ones, and under two rules", async (t) => {
-  const pass = fakeDate(t);
+test("the wrapper allows as many calls as the original: even ones, and under two rules", async () => {
+  const pass = fakeDate();
   const createRatelimit = (...rule: unknown[]) =>
     upstash(["slidingWindow", ...rule], { redis: undefined }, wrapper);
   const original = (...rule: unknown[]) =>
@@ -126,8 +124,8 @@ test("the wrapper allows as many calls as the original: even ones, and under two
   }
 });
 
-test("on random histories, the wrapper's fixed window is the same, and the others keep the rate", async (t) => {
-  const pass = fakeDate(t);
+test("on random histories, the wrapper's fixed window is the same, and the others keep the rate", async () => {
+  const pass = fakeDate();
   const pauses = fc.array(fc.nat(2_000), { minLength: 150, maxLength: 150 });
   const cases = await fc.sample(
     fc.tuple(fc.integer({ min: 4, max: 25 }), fc.constantFrom("30 s", "1m"), pauses),
@@ -191,10 +189,9 @@ test("the wrapper has the calls of the original on Redis, and its answers in an 
     assert.throws(() => upstash(FIXED, { [name]: 5_000 }, wrapper), new RegExp(name));
 });
 
-row('`tokenBucket(5, "10 s", 20)`', async (t) => {
+row('`tokenBucket(5, "10 s", 20)`', async () => {
   const bucket = tokenBucket({ refill: "5/10s", capacity: 20 });
   const lefts = await compare(
-    t,
     [["tokenBucket", 5, "10 s", 20], bucket],
     [20, [2_000, 1], [8_000, 4]],
   );
@@ -204,27 +201,27 @@ row('`tokenBucket(5, "10 s", 20)`', async (t) => {
   ]);
 });
 
-row("`limit(id, { rate: 2 })`", async (t) => {
+row("`limit(id, { rate: 2 })`", async () => {
   const sliding = slidingWindow({ limit: 10, window: "10s" });
   for (const both of [
     [FIXED, TEN],
     [["slidingWindow", 10, "10 s"], sliding],
   ])
-    assert.deepEqual(await compare(t, both as never, [2, 9, 1]), [
+    assert.deepEqual(await compare(both as never, [2, 9, 1]), [
       [8, "no", "no"],
       [8, "no", 7],
     ]);
 });
 
-row("a negative `rate`", async (t) => {
-  assert.deepEqual(await compare(t, [FIXED, TEN], [5, -2, -9]), [
+row("a negative `rate`", async () => {
+  assert.deepEqual(await compare([FIXED, TEN], [5, -2, -9]), [
     [5, 7, 16],
     [5, 7, 10],
   ]);
 });
 
 row("`cachedFixedWindow`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const olds = [0, 1].map(() => upstash(["cachedFixedWindow", 10, "10 s"]));
   const policy = { limits: [AGES], coordination: "hybrid" } as const;
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, policy));
@@ -238,8 +235,8 @@ row("`cachedFixedWindow`", async (t) => {
   assert.ok(allowed[0] === 19 && allowed[1]! > 0 && allowed[1]! <= 1.25 * 10, `${allowed}`);
 });
 
-row("`prefix`", async (t) => {
-  fakeDate(t);
+row("`prefix`", async () => {
+  fakeDate();
   const limiter = limiterOf([TEN]);
   for (const name of ["a", "b"]) {
     limiter.setPolicy(name, { limits: [TEN] });
@@ -249,7 +246,7 @@ row("`prefix`", async (t) => {
 });
 
 row(["`ephemeralCache`", "`reason`: `timeout`, `cacheBlock`, `denyList`"], async (t) => {
-  fakeDate(t);
+  fakeDate();
   const [old, limiter] = [upstash(FIXED), sharedLimiterOf(t, redis.url, { limits: [AGES] })];
   for (const cost of [10, 1]) {
     await old.limit("ada", { rate: cost });
@@ -280,8 +277,8 @@ row("`timeout`, 5 s by default", async (t) => {
   );
 });
 
-row("`dynamicLimits`", async (t) => {
-  fakeDate(t);
+row("`dynamicLimits`", async () => {
+  fakeDate();
   const [old, limiter] = [upstash(FIXED, { dynamicLimits: true }), limiterOf([TEN])];
   await Promise.all([old.limit("ada"), limiter.check(ADA)]);
   await old.setDynamicLimit({ limit: 20 });
@@ -304,8 +301,8 @@ row("`enableProtection`", async () => {
   );
 });
 
-row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending`"], async (t) => {
-  fakeDate(t);
+row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending`"], async () => {
+  fakeDate();
   const [old, limiter] = [upstash(FIXED), limiterOf([TEN])];
   const lefts = async () => [
     (await old.getRemaining("ada")).remaining,
@@ -319,8 +316,8 @@ row(["`getRemaining(id)`", "`resetUsedTokens(id)`", "`reset`, a time", "`pending
   assert.deepEqual(await lefts(), [10, 10]);
 });
 
-row("`blockUntilReady(id, timeout)`", async (t) => {
-  const pass = fakeDate(t);
+row("`blockUntilReady(id, timeout)`", async () => {
+  const pass = fakeDate();
   const [old, limiter] = [upstash(FIXED), limiterOf([TEN])];
   await Promise.all([old.limit("ada", { rate: 10 }), limiter.check({ ...ADA, cost: 10 })]);
   assert.equal((await limiter.schedule(ADA, () => {}, { maxWait: "1s" })).allowed, false);

@@ -3,10 +3,10 @@
 
 import assert from "node:assert/strict";
 import axe from "axe-core";
-import type { Locator, Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
-import { afterAll, type TestContext } from "vitest";
+import { afterAll, beforeAll, type TestContext } from "vitest";
 
 /** No unit comes back during a test. */
 export const POLICIES = `
@@ -16,19 +16,20 @@ policies:
     limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]
 `;
 
-export const browser = await launchChromium();
+/** Starts before the first test of a file, and not at all if its tests are left out. */
+export let browser: Browser;
+beforeAll(async () => {
+  browser = await launchChromium();
+});
 afterAll(() => browser.close());
 
 export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {
   const node = await startTidegate(yaml);
-  t.onTestFinished(async () => {
-    // An open page would log the end of the service as an error.
-    await Promise.all(browser.contexts().map((context) => context.close()));
-    await node.stop();
-  });
+  t.onTestFinished(() => node.stop());
   return node;
 }
 
+/** Call it after the start of the service. The page then closes first, and does not log the end of the service. */
 export async function openDashboard(
   t: TestContext,
   node: Pick<TidegateProcess, "adminPort">,

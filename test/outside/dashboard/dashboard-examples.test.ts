@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { test } from "vitest";
@@ -9,7 +8,6 @@ import { runHere, start } from "../../../packages/server/test/cli/support.ts";
 import { openDashboard, POLICIES, press, save, see, startNode } from "./dashboard-browser.ts";
 
 test("a policy is labelled as an example until there is a configuration file", async (t) => {
-  let page: Page;
   const directory = temporaryFolder("examples");
   const environment = {
     TIDEGATE_HTTP_PORT: "0",
@@ -18,7 +16,6 @@ test("a policy is labelled as an example until there is a configuration file", a
   };
   const service = start(["serve", "--banner"], { directory, environment });
   t.onTestFinished(async () => {
-    await page?.close();
     service.child.kill("SIGKILL");
     await service.ended;
   });
@@ -27,7 +24,7 @@ test("a policy is labelled as an example until there is a configuration file", a
     assert.ok(found, service.stderr());
     return Number(found[1]);
   });
-  page = await openDashboard(t, { adminPort }, "policy?name=api");
+  const page = await openDashboard(t, { adminPort }, "policy?name=api");
   await see(page, "Example policy");
   await press(page, "Edit limits");
   await page.getByLabel("Capacity").fill("50");

@@ -72,11 +72,13 @@ async function recordDay(t: TestContext) {
 }
 
 test("three clicks find who was denied at 03:00, by which limit, and whether Redis was down", async (t) => {
-  let page: Page;
-  // An open page would log the end of the service as an error.
-  t.onTestFinished(() => page?.close());
   const node = await recordDay(t);
-  page = await openDashboard(t, { adminPort: node.service.addresses.admin.port }, "", at("09:05"));
+  const page = await openDashboard(
+    t,
+    { adminPort: node.service.addresses.admin.port },
+    "",
+    at("09:05"),
+  );
   await page.getByRole("link", { name: "24h" }).click();
   await see(card(page, "Events"), "Redis did not answer");
   await assertUsable(page);
@@ -116,15 +118,18 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
 });
 
 test("a first visit fills the chart with the traffic so far, and leads with numbers on a phone", async (t) => {
-  let page: Page;
-  t.onTestFinished(() => page?.close());
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "sliding-log", limit: 3, window: "1d" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
   for (let sent = 0; sent < 5; sent += 1) await node.check("ann");
   jump(70_000);
   await node.check("bob");
-  page = await openDashboard(t, { adminPort: node.service.addresses.admin.port }, "", at("09:01"));
+  const page = await openDashboard(
+    t,
+    { adminPort: node.service.addresses.admin.port },
+    "",
+    at("09:01"),
+  );
   const legendIs = (...values: string[]) =>
     eventually(async () =>
       assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
@@ -148,13 +153,11 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
 });
 
 test("steady traffic is a level line up to now, and a bucket shows its sustained rate", async (t) => {
-  let page: Page;
-  t.onTestFinished(() => page?.close());
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
   for (let sent = 0; sent < 15; sent += 1) await node.check("ann").then(() => jump(10_000));
-  page = await openDashboard(
+  const page = await openDashboard(
     t,
     { adminPort: node.service.addresses.admin.port },
     "nodes",

@@ -78,14 +78,11 @@ async function watch(t: TestContext, port: number, ...args: string[]) {
     `${adminPort}`,
     ...args,
   );
-  try {
-    await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
-    return await openDashboard(t, { adminPort });
-  } finally {
-    t.onTestFinished(() => {
-      child.kill();
-    });
-  }
+  t.onTestFinished(() => {
+    child.kill();
+  });
+  await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
+  return openDashboard(t, { adminPort });
 }
 
 test("during an attack, support gets from a mail address to a working login in three clicks", {
@@ -148,8 +145,8 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
 }, async (t) => {
   const [staging, production] = [await deploy(t, "shop-staging"), await deploy(t, "shop")];
   const tunnel = await startFaultProxy({ target: staging.port });
-  const page = await watch(t, tunnel.port);
   t.onTestFinished(() => tunnel.stop());
+  const page = await watch(t, tunnel.port);
   const eve = { policy: "api", key: "eve" } as const;
   await see(page.locator("header"), "shop-staging");
   for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
@@ -186,12 +183,11 @@ test("an unblock reaches two services, and the paid quota stays", {
   tags: "release",
 }, async (t) => {
   const redis = await startRedis();
+  t.onTestFinished(redis.stop);
   const api = { ...policies.api, blockFor: "1h" };
   const yaml = `store: "${redis.url}"
 policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coordination: "local" } })}`;
-  const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]).finally(() =>
-    t.onTestFinished(redis.stop),
-  );
+  const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
   const [first, second] = nodes;
   const page = await openDashboard(t, first);
   for (const policy of ["own", "api"]) {

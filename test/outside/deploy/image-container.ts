@@ -9,10 +9,8 @@ import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import type { Image } from "./image-build.ts";
 
-/** Starts the running test file again in a network of its own, and ends this process with the same exit code. */
-export function enterOwnNetwork(): void {
-  const variable = "TIDEGATE_TEST_OWN_NETWORK";
-  if (process.env[variable] !== undefined) return;
+/** Returns the beginning of a command that runs the rest in a network of its own. Throws if this machine cannot. */
+export function ownNetworkCommand(): string[] {
   const root = ["--unshare-user", "--uid", "0", "--gid", "0", "--cap-add", "ALL"];
   const options = [...root, "--unshare-net", "--die-with-parent", "--dev-bind", "/", "/"];
   const probe = spawnSync("bwrap", [...options, "true"], { encoding: "utf8" });
@@ -20,10 +18,7 @@ export function enterOwnNetwork(): void {
     const reason = probe.error?.message ?? probe.stderr;
     throw new Error(`This test needs bwrap, and a system that permits user namespaces: ${reason}`);
   }
-  const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  const env = { ...process.env, [variable]: "1" };
-  const { status } = spawnSync("bwrap", [...options, ...self], { stdio: "inherit", env });
-  process.exit(status ?? 1);
+  return ["bwrap", ...options];
 }
 
 /** Files and variables that a user adds to a container. */

@@ -135,7 +135,12 @@ export class ReplayedCluster {
 
   /** The system's resolver cannot use another server, so the pods read the answers of CoreDNS from a file. */
   async #relayPeers(): Promise<void> {
-    while (!this.#context.signal.aborted) {
+    let hasEnded = false;
+    this.#context.onTestFinished(() => {
+      hasEnded = true;
+    });
+
+    while (!hasEnded) {
       await pass(1);
       const addresses = await this.lookUp(PEERS).catch(() => undefined);
       if (addresses) this.#write("peers", addresses.join(" "));

@@ -41,7 +41,8 @@ async function start(context: TestContext, store: string) {
   for (const driver of drivers) callers[driver.name] = await ownClient(cluster, driver);
   await pass(1);
   const stopping = new AbortController();
-  const signal = AbortSignal.any([stopping.signal, context.signal]);
+  context.onTestFinished(() => stopping.abort());
+  const { signal } = stopping;
   const loads = Object.entries(callers).map(([name, caller]) => load(name, caller, signal));
   async function finish(): Promise<void> {
     stopping.abort();

@@ -20,8 +20,9 @@ import { test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 
 const UNIT = fileURLToPath(new URL("../../../deploy/tidegate.service", import.meta.url));
-const withoutSystemd = !existsSync("/usr/lib/systemd/systemd") && "this machine has no systemd";
-const withoutRoot = process.getuid?.() !== 0 && "only root can start containers";
+const withoutSystemd = !existsSync("/usr/lib/systemd/systemd");
+/** Only root can start containers. */
+const withoutRoot = process.getuid?.() !== 0;
 
 test("the template has each line of the unit", () => {
   const linesOf = (file: string) => readFileSync(file, "utf8").match(/^(?!#|Description).+/gm)!;

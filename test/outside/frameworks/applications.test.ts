@@ -8,14 +8,14 @@ import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { packPackages } from "tidegate-test-support/packed";
-import { startRedis } from "tidegate-test-support/redis-server";
-import { onlyRelease } from "tidegate-test-support/size";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
+import { suiteScope } from "tidegate-test-support/suite-scope";
 import { Terminal } from "tidegate-test-support/terminal";
-import { type TestContext, test } from "vitest";
+import { beforeAll, describe, type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
-const SLOW = { skip: onlyRelease, timeout: 900_000 };
+const SLOW = { tags: "release", timeout: 900_000 };
 /** No policy has this plan. */
 const ENV =
   "PLAN=retired NEXT_TELEMETRY_DISABLED=1 NUXT_TELEMETRY_DISABLED=1 ORIGIN=http://localhost:3000";
@@ -121,24 +121,34 @@ async function edit(t: TestContext, page: Page, file: string): Promise<void> {
 }
 
 for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)) {
-  test(`examples/${name}`, SLOW, async (t) => {
-    const terminal = new Terminal();
-    const redis = await startRedis();
-    t.onTestFinished(redis.stop);
-    cpSync(join(ROOT, "examples", name), terminal.directory, { recursive: true });
-    await install(terminal);
-    const volume = join(terminal.directory, "volume");
-    const stores = {
-      memory: "",
-      redis: `REDIS_URL=${redis.url}`,
-      sqlite: `LIMITS_DIRECTORY=${volume}/limits`,
-    };
-    const run = (
+  describe(`examples/${name}`, SLOW, () => {
+    const scope = suiteScope();
+    let terminal: Terminal;
+    let redis: RedisServer;
+    let volume: string;
+    /** The variables that choose each store. */
+    let stores: Record<"memory" | "redis" | "sqlite", string>;
+
+    beforeAll(async () => {
+      terminal = new Terminal();
+      redis = await startRedis();
+      scope.onTestFinished(redis.stop);
+      cpSync(join(ROOT, "examples", name), terminal.directory, { recursive: true });
+      await install(terminal);
+      volume = join(terminal.directory, "volume");
+      stores = {
+        memory: "",
+        redis: `REDIS_URL=${redis.url}`,
+        sqlite: `LIMITS_DIRECTORY=${volume}/limits`,
+      };
+    });
+
+    function testShop(
       mode: string,
       store: keyof typeof stores,
       more?: (page: Page, t: TestContext) => Promise<void>,
-    ) =>
-      t.test(`in ${mode}, with ${store}`, async (t) => {
+    ): void {
+      test(`in ${mode}, with ${store}`, async (t) => {
         await redis.client.flushall();
         const command = `${stores[store]} ${mode === "production" ? start : dev}`;
         const output = await serve(terminal, command, async (page) => {
@@ -150,21 +160,26 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
         });
         assert.match(output, /TIDEGATE_UNKNOWN_PLAN/);
       });
-    for (const store of ["memory", "redis"] as const)
-      await run("development", store, (page, t) =>
+    }
+
+    for (const store of ["memory", "redis"] as const) {
+      testShop("development", store, (page, t) =>
         edit(t, page, join(terminal.directory, policies)),
       );
+    }
 
-    // While a file is in its place, the directory cannot be created.
-    writeFileSync(volume, "");
-    await terminal.run(`${ENV} ${stores.sqlite} npm run build`);
-    rmSync(volume);
-    mkdirSync(`${volume}/limits`, { recursive: true });
-    for (const store of ["memory", "redis", "sqlite"] as const) await run("production", store);
+    describe("after a build", () => {
+      beforeAll(async () => {
+        // While a file is in its place, the directory cannot be created.
+        writeFileSync(volume, "");
+        await terminal.run(`${ENV} ${stores.sqlite} npm run build`);
+        rmSync(volume);
+        mkdirSync(`${volume}/limits`, { recursive: true });
+      });
 
-    await t.test(
-      "SQLite keeps the counts, and a visitor over the limit of pages can read why",
-      async () => {
+      for (const store of ["memory", "redis", "sqlite"] as const) testShop("production", store);
+
+      test("SQLite keeps the counts, and a visitor over the limit of pages can read why", async () => {
         await serve(terminal, `${stores.sqlite} ${start}`, async (page) => {
           assert.equal(await statusOf(page, "/api/price"), 429);
           await open(page, "/");
@@ -178,9 +193,14 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
           await shoot(other, `${name}-flood-page`);
           await other.close();
         });
-      },
-    );
-    if (name === "sveltekit") await serve(terminal, start, chargesLoadOnce);
+      });
+
+      if (name === "sveltekit") {
+        test("a page that loads from the API is charged once", async () => {
+          await serve(terminal, start, chargesLoadOnce);
+        });
+      }
+    });
   });
 }
 

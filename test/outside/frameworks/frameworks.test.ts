@@ -3,9 +3,10 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
+import { type NestedRun, runNested } from "tidegate-test-support/nested-run";
 import { userEnvironment } from "tidegate-test-support/packed";
 import { type TestContext, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
@@ -29,46 +30,47 @@ const CATCH_ALL_ROUTE = `
 const route = (request) => globalThis.handlers.get(request.headers.get("host"))(request);
 export { route as GET, route as POST, route as OPTIONS };
 `;
-const NODE_TEST = [
-  process.execPath,
-  "--conditions=@tidegate/source",
-  "--test",
-  "--test-force-exit",
-  "--test-timeout=120000",
-];
+const NEXT_ENV = { NEXT_TELEMETRY_DISABLED: "1" };
 
 function run(cwd: string, [command, ...args]: readonly string[]): string {
-  const env = { ...userEnvironment, NEXT_TELEMETRY_DISABLED: "1" };
+  const env = { ...userEnvironment, ...NEXT_ENV };
   const { status, stdout, stderr } = spawnSync(command!, args, { cwd, env, encoding: "utf8" });
-  assert.equal(status, 0, stdout.replace(/^.*failing tests:/s, "") + stderr);
+  assert.equal(status, 0, stdout + stderr);
   return stdout + stderr;
 }
 
-function runTests(t: TestContext, cwd: string, args: readonly string[]): void {
-  const passed = Number(/ pass (\d+)/.exec(run(cwd, [...NODE_TEST, ...args]))?.[1]);
+async function runTests(t: TestContext, nested: NestedRun): Promise<void> {
+  const passed = await runNested(nested);
   assert.ok(passed > 80, `only ${passed} tests ran`);
-  t.annotate(`${passed} tests passed`);
+  await t.annotate(`${passed} tests passed`);
 }
 
 test("the oldest supported versions keep the contracts", {
   tags: "release",
   timeout: 600_000,
-}, (t) => {
-  const pins = Object.entries(OLDEST);
-  const directory = install(...pins.map((pin) => pin.join("@")), ...NEST_PLATFORMS).folder;
-  const hook = `--import=${import.meta.resolve("./resolve-from-cwd.ts")}`;
+}, async (t) => {
+  const pins = Object.entries(OLDEST).map((pin) => pin.join("@"));
+  const directory = install(...pins, ...NEST_PLATFORMS).folder;
   const names = ["express", "fastify", "hono", "koa", "nest.slow", "socket-io", "ws", "grpc"];
-  runTests(t, directory, [
-    hook,
-    ...names.map((name) => join(ROOT, `packages/tidegate/test/middleware/${name}.test.ts`)),
-  ]);
+  const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
+  const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];
+  const imports = hooks.map((hook) => import.meta.resolve(hook));
+
+  await runTests(t, { cwd: directory, files, imports });
+
+  // The contracts would also pass on the repository's own versions.
+  const expected = [...pins, ...NEST_PLATFORMS];
+  const nameOf = (pin: string) => pin.slice(0, pin.lastIndexOf("@"));
+  const loaded = new Set(readFileSync(join(directory, "loaded-versions.txt"), "utf8").split("\n"));
+  const frameworks = [...loaded].filter((pin) => expected.map(nameOf).includes(nameOf(pin)));
+  assert.deepEqual(frameworks.toSorted(), expected.toSorted());
 });
 
 for (const [version, proxy] of Object.entries(NEXT)) {
   test(`Next.js ${version} keeps the contract, and runs its start page`, {
     tags: proxy === "middleware" ? "release" : [],
     timeout: 600_000,
-  }, (t) => {
+  }, async (t) => {
     const library = join(ROOT, "packages/tidegate");
     const directory = install(`next@${version}`, "react@19.2.0", "react-dom@19.2.0").folder;
     run(library, ["npm", "run", "prepack"]);
@@ -87,6 +89,11 @@ for (const [version, proxy] of Object.entries(NEXT)) {
     write("app/[[...path]]/route.js", CATCH_ALL_ROUTE);
     const output = run(directory, [process.execPath, "node_modules/next/dist/bin/next", "build"]);
     assert.doesNotMatch(output, /not supported in the Edge Runtime/);
-    runTests(t, directory, [join(ROOT, "test/outside/frameworks/next-contract.ts")]);
+    await runTests(t, {
+      cwd: directory,
+      files: ["test/outside/frameworks/next-contract.ts"],
+      // Otherwise Vitest sets it to "test".
+      env: { ...NEXT_ENV, NODE_ENV: "production" },
+    });
   });
 }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { withRateLimit } from "tidegate/next";
-import { afterAll, test } from "vitest";
+import { test } from "vitest";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import { createSetup, get } from "../../../packages/tidegate/test/middleware/contract-setup.ts";
 import { testMiddleware } from "../../../packages/tidegate/test/middleware/middleware-contract.ts";
@@ -37,9 +37,9 @@ testMiddleware({
   serve: (options) => serve(createHandler(withRateLimit, { ...options, trustProxy: 1 })),
 });
 
-test("the start page limits a route strictly, and pages generously", async () => {
+test("the start page limits a route strictly, and pages generously", async (t) => {
   const server = await serve(async () => new Response("Hello"));
-  afterAll(server.close);
+  t.onTestFinished(server.close);
   for (let link = 0; link < 12; link++) {
     const { status, headers } = await get(server, {}, `/shop/${link}`);
     assert.deepEqual([status, headers.get("ratelimit-policy")], [200, '"pages";q=1000;w=200']);

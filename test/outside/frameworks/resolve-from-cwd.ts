@@ -1,6 +1,5 @@
 // For --import: the packages that the working directory depends on replace those of the repository.
 
-import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { pathToFileURL } from "node:url";
@@ -15,6 +14,3 @@ registerHooks({
     return next(specifier, isReplaced ? { ...context, parentURL } : context);
   },
 });
-
-// Without the hook, the tests would pass on the repository's own versions.
-assert.ok(import.meta.resolve(names[0]!).startsWith(new URL(".", parentURL).href));

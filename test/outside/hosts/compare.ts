@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { eventually } from "tidegate-test-support/eventually";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
-import type { TestContext } from "vitest";
+import { test } from "vitest";
 import { FEATURES, type FeatureName, ORIGIN, type Seen, send } from "./features.ts";
 import type { Upstream } from "./upstream.ts";
 
@@ -22,15 +22,16 @@ policies:
 
 export interface Host {
   readonly upstream: Upstream;
-  /** The address of the application without a middleware. */
-  readonly plain: string;
+  /** Returns the address of the application without a middleware, once it has started. */
+  plain(): string;
   /** The features that the host itself lacks. */
   readonly lacks?: readonly FeatureName[];
 }
 
 /** The application with a middleware. */
 export interface Limited {
-  readonly url: string;
+  /** Returns its address, once it has started. */
+  url(): string;
   /** Whether it has the policy `permits`. */
   readonly holdsPermits: boolean;
   /** The features whose responses lack our headers, because they do not pass the middleware. */
@@ -43,15 +44,15 @@ export interface Limited {
 
 const OURS = /^(?:x-)?ratelimit/;
 
-/** Sends each feature's request to both applications. With permits, none may stay held after it. */
-export async function compare(t: TestContext, host: Host, limited: Limited): Promise<void> {
+/** Adds a test for each feature, which sends its request to both applications. No permit may stay held after it. */
+export function compare(host: Host, limited: Limited): void {
   const { upstream, plain, lacks = [] } = host;
   for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, typeof FEATURES.HEAD][])
     if (!lacks.includes(name))
-      await t.test(name, { timeout: TIMEOUT_MS }, async () => {
+      test(name, { timeout: TIMEOUT_MS }, async () => {
         const [expected, seen] = [
-          await feature.run(plain, upstream),
-          await feature.run(limited.url, upstream),
+          await feature.run(plain(), upstream),
+          await feature.run(limited.url(), upstream),
         ];
         assert.ok(
           [feature.status].flat().includes(expected.status),
@@ -71,9 +72,9 @@ export async function compare(t: TestContext, host: Host, limited: Limited): Pro
           !limited.notLimited?.includes(name),
           "whether the response has our headers",
         );
-        if (limited.holdsPermits) await assertNothingHeld(limited.url);
+        if (limited.holdsPermits) await assertNothingHeld(limited.url());
       });
-  if (limited.holdsPermits) await t.test("at the limit", () => reachLimit(limited, upstream));
+  if (limited.holdsPermits) test("at the limit", () => reachLimit(limited, upstream));
 }
 
 /** The request itself holds one permit. */
@@ -86,7 +87,8 @@ function assertNothingHeld(url: string): Promise<void> {
 }
 
 /** Streams take all permits. A page of another origin reads the denial, and the permits come back. */
-async function reachLimit({ url, isOutsideCors }: Limited, upstream: Upstream): Promise<void> {
+async function reachLimit(limited: Limited, upstream: Upstream): Promise<void> {
+  const url = limited.url();
   const ids = Array.from({ length: PERMITS }, () => randomUUID());
   const streams: Promise<Seen>[] = [];
   for (const id of ids) {
@@ -100,7 +102,7 @@ async function reachLimit({ url, isOutsideCors }: Limited, upstream: Upstream): 
     await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
   }
   try {
-    if (isOutsideCors) assert.equal((await send(`${url}/plain`)).status, 429);
+    if (limited.isOutsideCors) assert.equal((await send(`${url}/plain`)).status, 429);
     else assert.deepEqual(await readInBrowser(`${url}/echo`), [429, 429, true]);
   } finally {
     ids.forEach(upstream.open);

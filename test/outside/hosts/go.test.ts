@@ -8,9 +8,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { eventually } from "tidegate-test-support/eventually";
 import { runInModule } from "tidegate-test-support/go";
+import { suiteScope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { afterAll, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
 
@@ -25,31 +26,38 @@ const variables = {
   TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}`,
 };
 
-test("net/http", async (t) => {
-  await runInModule(MODULE, `go build -race -o ${directory} .`);
+describe("net/http", () => {
+  const scope = suiteScope();
   const uploads = join(directory, "uploads");
-  mkdirSync(uploads);
-  const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
-    env: { ...variables, TMPDIR: uploads },
-  });
-  t.onTestFinished(() => {
-    app.kill("SIGKILL");
-  });
+  let urls: Record<string, string>;
   let log = "";
-  app.stderr.on("data", (text) => (log += text));
-  const urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);
-  for (const kind of KINDS)
-    await t.test(kind, (t) =>
+
+  beforeAll(async () => {
+    await runInModule(MODULE, `go build -race -o ${directory} .`);
+    mkdirSync(uploads);
+    const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
+      env: { ...variables, TMPDIR: uploads },
+    });
+    scope.onTestFinished(() => app.kill("SIGKILL"));
+    app.stderr.on("data", (text) => (log += text));
+    urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);
+  });
+
+  for (const kind of KINDS) {
+    describe(kind, () => {
       compare(
-        t,
-        { upstream, plain: urls[""] },
-        { url: urls[kind], holdsPermits: kind === "permits", notLimited: ["preflight"] },
-      ),
-    );
-  await t.test("no file of an upload stays", () =>
-    eventually(async () => assert.deepEqual(readdirSync(uploads), [])),
-  );
-  assert.doesNotMatch(log, /DATA RACE/);
+        { upstream, plain: () => urls[""]! },
+        { url: () => urls[kind]!, holdsPermits: kind === "permits", notLimited: ["preflight"] },
+      );
+    });
+  }
+
+  test("no file of an upload stays", () =>
+    eventually(async () => assert.deepEqual(readdirSync(uploads), [])));
+
+  test("the race detector has found nothing", () => {
+    assert.doesNotMatch(log, /DATA RACE/);
+  });
 });
 
 test("httptest, and the optional interfaces of a ResponseWriter", async () => {

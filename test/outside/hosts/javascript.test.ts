@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { cpSync } from "node:fs";
 import { isRelease } from "tidegate-test-support/size";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { afterAll, type TestContext, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { install, project, run, serve, serveWorker, WORKERD } from "../runtimes/project.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
@@ -44,25 +45,42 @@ for (const [host, mounts] of Object.entries(HOSTS)) {
     const query = new URLSearchParams({ upstream: upstream.url, key: randomUUID(), ...own });
     return `http://127.0.0.1:${service.httpPort}?${query}`;
   };
-  const start = async (t: TestContext, settings: string) => {
-    if (host === "hono") return (await serveWorker(t, file, settings)).url;
-    return (await serve(t, process.execPath, (port) => [file, `${port}`, settings])).url;
+  const start = async (scope: Scope, settings: string) => {
+    if (host === "hono") return (await serveWorker(scope, file, settings)).url;
+    return (await serve(scope, process.execPath, (port) => [file, `${port}`, settings])).url;
   };
-  test(host, async (t) => {
-    const plain = await start(t, settingsOf({}));
-    for (const [mount, expected] of Object.entries(mounts))
-      for (const name of KINDS)
-        await t.test(`${mount}: ${name}`, async (t) => {
+
+  describe(host, () => {
+    const hostScope = suiteScope();
+    let plain: string;
+    beforeAll(async () => {
+      plain = await start(hostScope, settingsOf({}));
+    });
+
+    for (const [mount, expected] of Object.entries(mounts)) {
+      for (const name of KINDS) {
+        describe(`${mount}: ${name}`, () => {
           const [limiter, kind] = name.split(" ") as [string, string];
           const settings = settingsOf({ mount, limiter, kind });
-          const url = await start(t, settings);
           const holdsPermits = kind === "permits";
-          await compare(t, { upstream, plain }, { url, holdsPermits, ...expected });
-          if (!holdsPermits) return;
-          await t.test("the test client", async () => {
-            if (host === "hono") assert.equal(await (await fetch(`${url}/test`)).text(), "passed");
-            else await run(process.execPath, file, "test", settings);
+
+          const scope = suiteScope();
+          let url: string;
+          beforeAll(async () => {
+            url = await start(scope, settings);
           });
+
+          compare({ upstream, plain: () => plain }, { url: () => url, holdsPermits, ...expected });
+
+          if (holdsPermits) {
+            test("the test client", async () => {
+              if (host === "hono")
+                assert.equal(await (await fetch(`${url}/test`)).text(), "passed");
+              else await run(process.execPath, file, "test", settings);
+            });
+          }
         });
+      }
+    }
   });
 }

@@ -6,8 +6,9 @@ import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { isRelease } from "tidegate-test-support/size";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { afterAll, type TestContext, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { ROOT } from "../../tidy/repository-files.ts";
 import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
@@ -89,37 +90,52 @@ for (const { name, program, directory } of PYTHONS)
         },
       };
     };
-    const serve = async (t: TestContext, own: object) => {
+    const serve = async (scope: Scope, own: object) => {
       const port = await freePort();
       const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
       const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
-      t.onTestFinished(() => {
+      scope.onTestFinished(() => {
         process.kill(-child.pid!, "SIGKILL");
       });
       await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
       return `http://127.0.0.1:${port}`;
     };
-    test(`${name}, ${host}, ${server}`, async (t) => {
+
+    describe(`${name}, ${host}, ${server}`, () => {
       const lacks: FeatureName[] =
         host === "fastapi" ? [] : ["timeout", "the caller leaves before the response", "WebSocket"];
-      const plain = await serve(t, {});
-      for (const mount of release ? Object.keys(mounts) : inCi)
-        for (const policy of release ? ["rate", "queue", "permits"] : ["permits"])
-          await t.test(`${mount}: ${policy}`, async (t) => {
-            const url = await serve(t, { mount, policy });
-            await compare(
-              t,
-              { upstream, plain, lacks },
-              { url, holdsPermits: policy === "permits", ...mounts[mount] },
+
+      const hostScope = suiteScope();
+      let plain: string;
+      beforeAll(async () => {
+        plain = await serve(hostScope, {});
+      });
+
+      for (const mount of release ? Object.keys(mounts) : inCi) {
+        for (const policy of release ? ["rate", "queue", "permits"] : ["permits"]) {
+          describe(`${mount}: ${policy}`, () => {
+            const scope = suiteScope();
+            let url: string;
+            beforeAll(async () => {
+              url = await serve(scope, { mount, policy });
+            });
+
+            compare(
+              { upstream, plain: () => plain, lacks },
+              { url: () => url, holdsPermits: policy === "permits", ...mounts[mount] },
             );
-            if (policy === "permits")
-              await t.test("the test client", () =>
-                promisify(execFile)(
+
+            if (policy === "permits") {
+              test("the test client", async () => {
+                await promisify(execFile)(
                   program,
                   [`${host}-app.py`],
                   optionsOf({ mount, policy }),
-                ).then(),
-              );
+                );
+              });
+            }
           });
+        }
+      }
     });
   }

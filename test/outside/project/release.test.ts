@@ -94,7 +94,8 @@ test("one command sets the version everywhere, dates the changelog, commits and 
 });
 
 test("a first release keeps the version that the packages have, and only dates the changelog", {
-  skip: FORMER.includes("-") && "a pre-release has no entry",
+  // A pre-release has no entry.
+  skip: FORMER.includes("-"),
 }, async () => {
   const output =
     await shell(`git clone -q --no-tags . ../first; cd ../first; git reset -q --hard HEAD^

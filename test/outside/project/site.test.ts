@@ -10,14 +10,15 @@ import express from "express";
 import type { Page } from "playwright-core";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
 import { eventually } from "tidegate-test-support/eventually";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { afterAll, type TestContext, test } from "vitest";
+import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
 const HTML = "site/dist/html";
 // Without the address of a repository, links to its files lead to copies.
-const env = { ...process.env, GITHUB_REPOSITORY: "" };
+const env = { ...process.env, GITHUB_REPOSITORY: "", NODE_ENV: undefined };
 execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, env });
 const server = express()
   .use(express.static(ROOT + HTML))
@@ -27,14 +28,14 @@ await once(server, "listening");
 const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 
 /** The test fails on any error of the page, and on any request to another host. */
-async function open(t: TestContext, path: string, width = 1_400): Promise<Page> {
+async function open(scope: Scope, path: string, width = 1_400): Promise<Page> {
   const page = await browser.newPage({ viewport: { width, height: 900 } });
   page.setDefaultTimeout(60_000);
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(String(error)));
   page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
   page.on("request", (request) => request.url().startsWith(base) || problems.push(request.url()));
-  t.onTestFinished(async () => {
+  scope.onTestFinished(async () => {
     await page.close();
     assert.deepEqual(problems, []);
   });
@@ -133,10 +134,15 @@ const QUESTIONS = {
   "commonjs require": "runtimes",
 };
 
-test("the search answers questions", async (t) => {
-  const page = await open(t, "");
+describe("the search answers questions", () => {
+  const scope = suiteScope();
+  let page: Page;
+  beforeAll(async () => {
+    page = await open(scope, "");
+  });
+
   for (const [question, answer] of Object.entries(QUESTIONS)) {
-    await t.test(`"${question}" finds ${answer} among the first three`, async () => {
+    test(`"${question}" finds ${answer} among the first three`, async () => {
       const first = (await search(page, question)).slice(0, 3);
       assert.ok(
         first.some((link) => link.startsWith(`/${answer}.html`)),
@@ -144,17 +150,20 @@ test("the search answers questions", async (t) => {
       );
     });
   }
+
   for (const question of ["per user", "429 retry-after"]) {
-    await t.test(`"${question}" finds a start page first`, async () => {
+    test(`"${question}" finds a start page first`, async () => {
       assert.match((await search(page, question))[0]!, /^\/start\/http/);
     });
   }
-  await t.test("the name of a hook finds the reference", async () => {
+
+  test("the name of a hook finds the reference", async () => {
     await search(page, "onCircuitChange");
     await page.keyboard.press("Enter");
     await page.getByText("A circuit breaker of the store changed its state").waitFor();
   });
-  await t.test("the name of a framework opens its tab", async () => {
+
+  test("the name of a framework opens its tab", async () => {
     await search(page, "koa");
     await page.keyboard.press("Enter");
     await page.getByText("For Koa 2.14").waitFor();

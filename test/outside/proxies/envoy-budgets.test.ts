@@ -7,7 +7,8 @@ import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { inTurn } from "tidegate-test-support/side-by-side";
-import { type TestContext, test } from "vitest";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { beforeAll, describe, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -50,8 +51,8 @@ type Headers = Record<string, string | number>;
 type Send = (headers: Headers, tokens?: number) => Promise<Response>;
 
 /** Returns a function that sends a request, and resolves when its charge is answered too. */
-async function senderOf(t: TestContext, grpcPort: number): Promise<Send> {
-  const { url, adminUrl } = await startGateway(t, grpcPort, RATE_LIMITS);
+async function senderOf(scope: Scope, grpcPort: number): Promise<Send> {
+  const { url, adminUrl } = await startGateway(scope, grpcPort, RATE_LIMITS);
   const active = `${adminUrl}/stats?filter=(downstream|tidegate.upstream)_rq_(pending_)?active`;
   return async (headers, tokens) => {
     const query = tokens === undefined ? "" : `?x-tokens=${tokens}`;
@@ -64,21 +65,21 @@ async function senderOf(t: TestContext, grpcPort: number): Promise<Send> {
   };
 }
 
-async function startBoth(t: TestContext) {
+async function startBoth(scope: Scope) {
   const [redis, xdsPort] = [await startRedis(), await freePort()];
-  t.onTestFinished(() => redis.stop());
-  const xds = await startXdsServer(t, xdsPort);
+  scope.onTestFinished(() => redis.stop());
+  const xds = await startXdsServer(scope, xdsPort);
   const variables = variablesOf(xdsPort, redis.port);
   const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
   const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
   const original = spawn("service_cmd", ["--an-argument"], { env, stdio: "ignore" });
-  t.onTestFinished(() => {
+  scope.onTestFinished(() => {
     original.kill("SIGKILL");
   });
-  const own = await startRatelimit(t, "", variables, ["/bin/ratelimit", "--an-argument"]);
+  const own = await startRatelimit(scope, "", variables, ["/bin/ratelimit", "--an-argument"]);
   await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
   const ports = [Number(GRPC_PORT), own.addresses.grpc.port];
-  const senders = await inTurn(ports, (port) => senderOf(t, port));
+  const senders = await inTurn(ports, (port) => senderOf(scope, port));
   /** Resolves when both services have the limit of `calls` with this window. */
   async function setLimits(unit: string, seconds: number) {
     await xds.send(limitsOf(unit));
@@ -134,36 +135,54 @@ const CASES: Record<string, (send: Send) => Promise<string>> = {
   "answers of 500": (send) => statuses(send, { tenant: "i" }, 500, 500, 500, 500),
 };
 
-test("budgets, beside envoyproxy/ratelimit", async (t) => {
-  const { senders, own, setLimits } = await startBoth(t);
+describe("budgets, beside envoyproxy/ratelimit", () => {
   const page = read("docs/measurements/envoy-ratelimit.md").split("\n");
-  const compare = (name: string, run: (send: Send) => Promise<string>) =>
-    t.test(name, async () => {
-      const row = `| ${[name, ...(await inTurn(senders, run))].join(" | ")} |`;
+  const scope = suiteScope();
+  let both: Awaited<ReturnType<typeof startBoth>>;
+  beforeAll(async () => {
+    both = await startBoth(scope);
+  });
+
+  /** Adds the test of a row of the table. */
+  function compare(name: string, run: (send: Send) => Promise<string>): void {
+    test(name, async () => {
+      const row = `| ${[name, ...(await inTurn(both.senders, run))].join(" | ")} |`;
       assert.equal(
         row,
         page.find((line) => line.startsWith(`| ${name} |`)),
       );
     });
-  await compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
-  await setLimits("YEAR", YEAR);
-  for (const [name, run] of Object.entries(CASES)) await compare(name, run);
+  }
 
-  await t.test("the metrics count each request once, and each denial", async () => {
-    const totals = async () => {
-      const series = readSeries(await (await fetch(`${own.url("admin")}/metrics`)).text());
-      return ["true", "false"].map((allowed) =>
-        [...series]
-          .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
-          .reduce((sum, [, value]) => sum + value, 0),
-      );
-    };
-    const before = await totals();
-    await statuses(senders[1]!, { tenant: "j" }, ...Array(52).fill(600));
-    assert.deepEqual(await totals(), [before[0]! + 2, before[1]! + 50]);
+  compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
+
+  describe("with limits", () => {
+    beforeAll(() => both.setLimits("YEAR", YEAR));
+
+    for (const [name, run] of Object.entries(CASES)) compare(name, run);
+
+    test("the metrics count each request once, and each denial", async () => {
+      const { senders, own } = both;
+      const totals = async () => {
+        const series = readSeries(await (await fetch(`${own.url("admin")}/metrics`)).text());
+        return ["true", "false"].map((allowed) =>
+          [...series]
+            .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
+            .reduce((sum, [, value]) => sum + value, 0),
+        );
+      };
+      const before = await totals();
+      await statuses(senders[1]!, { tenant: "j" }, ...Array(52).fill(600));
+      assert.deepEqual(await totals(), [before[0]! + 2, before[1]! + 50]);
+    });
+
+    describe("after a change of the unit", () => {
+      beforeAll(async () => {
+        for (const send of both.senders) await send({ calls: "k" });
+        await both.setLimits("MONTH", 2_592_000);
+      });
+
+      compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));
+    });
   });
-
-  for (const send of senders) await send({ calls: "k" });
-  await setLimits("MONTH", 2_592_000);
-  await compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));
 });

@@ -6,8 +6,9 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import type { TestContext } from "vitest";
+
 import { startEnvoy, typed } from "./envoy-process.ts";
 
 export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
@@ -17,12 +18,12 @@ export const [ca, cert, key] = ["ca", "certificate", "key"].map((name) =>
 export const DOMAIN = "default/eg/http";
 export const ROUTE = "httproute/default/shop/rule/0/match/0/*";
 
-export async function startXdsServer(context: TestContext, port: number) {
+export async function startXdsServer(scope: Scope, port: number) {
   const program = join(temporaryFolder("xds"), "xds-server");
   execFileSync("go", ["build", "-o", program], { cwd: "test/outside/proxies/xds-server" });
   const args = [`127.0.0.1:${port}`, "envoy-ratelimit", ca, cert, key];
   const child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
-  context.onTestFinished(() => {
+  scope.onTestFinished(() => {
     child.kill("SIGKILL");
   });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
@@ -87,7 +88,7 @@ export const FROM_METADATA = {
 };
 
 /** Starts an Envoy that answers 500 after an error of the service, as with `failClosed`. */
-export async function startGateway(context: TestContext, grpcPort: number, rateLimits: object[]) {
+export async function startGateway(scope: Scope, grpcPort: number, rateLimits: object[]) {
   const name = "envoy.filters.http.ratelimit";
   const filter = {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
@@ -126,6 +127,6 @@ export async function startGateway(context: TestContext, grpcPort: number, rateL
       },
     ],
   });
-  context.onTestFinished(envoy.stop);
+  scope.onTestFinished(envoy.stop);
   return envoy;
 }

@@ -17,7 +17,8 @@ import {
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
-import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { afterAll, beforeAll, describe, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
@@ -59,12 +60,12 @@ const SETUPS: Record<string, Setup> = {
 };
 
 /** Starts Redis, with a fault proxy in front of each server. */
-async function startServers(t: TestContext, behind: Setup["behind"]) {
+async function startServers(scope: Scope, behind: Setup["behind"]) {
   const servers = behind === "cluster" ? (await startRedisCluster()).nodes : [await startRedis()];
   const proxyOf = async (server: RedisServer) => {
     const front = behind === "rest" ? await startRestFront(server) : undefined;
     const proxy = await startFaultProxy({ target: (front ?? server).port });
-    t.onTestFinished(async () => {
+    scope.onTestFinished(async () => {
       await Promise.all([proxy.stop(), front?.stop(), server.stop()]);
     });
     await server.client.config("SET", "cluster-announce-port", proxy.port);
@@ -91,13 +92,13 @@ async function startServers(t: TestContext, behind: Setup["behind"]) {
 }
 
 /** Starts programs/calls.mjs. Each `call` is a request of its own. */
-async function start(t: TestContext, { runtime, store, behind }: Setup) {
-  const servers = await startServers(t, behind);
+async function start(scope: Scope, { runtime, store, behind }: Setup) {
+  const servers = await startServers(scope, behind);
   save("server.mjs", store.replace("6379", `${servers.port}`) + CALLS);
   const get = await {
-    node: () => serve(t, process.execPath, (port) => ["server.mjs", `${port}`]),
-    bun: () => serve(t, bin("bun"), (port) => ["run", `--port=${port}`, "server.mjs"]),
-    workerd: () => serveWorker(t, "server.mjs"),
+    node: () => serve(scope, process.execPath, (port) => ["server.mjs", `${port}`]),
+    bun: () => serve(scope, bin("bun"), (port) => ["run", `--port=${port}`, "server.mjs"]),
+    workerd: () => serveWorker(scope, "server.mjs"),
   }[runtime]();
   const call = async <Result = Decision>(...args: unknown[]): Promise<Result> => {
     const response = await get(`/?call=${encodeURIComponent(JSON.stringify(args))}`, "192.0.2.1");
@@ -126,14 +127,25 @@ async function assertExact({ check }: Running, policy: string): Promise<void> {
   assert.equal(decisions.filter(({ allowed }) => allowed).length, 40);
 }
 
-async function testCalls(t: TestContext, running: Running, { behind }: Setup): Promise<void> {
-  const { call, check, onAll } = running;
-  await t.test("is exact under concurrent requests, from the first one", async () => {
-    await assertExact(running, "bucket");
-    await assertExact(running, "log");
-    await assertExact(running, "local");
+/** Starts a set-up before the tests of the suite. Returns a function that returns it. */
+function startForSuite(setup: Setup): () => Running {
+  const scope = suiteScope();
+  let running: Running;
+  beforeAll(async () => {
+    running = await start(scope, setup);
   });
-  await t.test(behind === "rest" ? "rejects hybrid" : "gives credit, and pays for it", async () => {
+  return () => running;
+}
+
+function testCalls(running: () => Running, { behind }: Setup): void {
+  test("is exact under concurrent requests, from the first one", async () => {
+    await assertExact(running(), "bucket");
+    await assertExact(running(), "log");
+    await assertExact(running(), "local");
+  });
+
+  test(behind === "rest" ? "rejects hybrid" : "gives credit, and pays for it", async () => {
+    const { call } = running();
     if (behind === "rest") return assert.rejects(call("addHybrid"), /needs nodes that last/);
     // A node gives no credit in its first seconds.
     await call("stretchTimers", 1);
@@ -148,7 +160,9 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
     await call("deletePolicy", "hybrid");
     await call("stretchTimers", 30);
   });
-  await t.test("settles a reservation of several keys in a later request", async () => {
+
+  test("settles a reservation of several keys in a later request", async () => {
+    const { call, check } = running();
     const jobs = { policy: "jobs", key: "held", cost: 2 };
     const reservation = await call("reserve", [{ policy: "log", key: "held", cost: 9 }, jobs]);
     assert.equal((await call("reserve", jobs)).allowed, false);
@@ -156,7 +170,9 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
     assert.equal((await call("reserve", jobs)).allowed, true);
     assert.equal((await check("held", "log")).remaining, 0);
   });
-  await t.test("sends a lost script again", async () => {
+
+  test("sends a lost script again", async () => {
+    const { call, check, onAll } = running();
     await onAll("SCRIPT", "FLUSH");
     // As on a busy machine: longer than a timeout that is not stretched.
     await onAll("CLIENT", "PAUSE", "1200");
@@ -165,10 +181,13 @@ async function testCalls(t: TestContext, running: Running, { behind }: Setup): P
   });
 }
 
-async function testFaults(t: TestContext, running: Running): Promise<void> {
-  const { call, check, onAll, turn, healed, warned } = running;
-  await call("stretchTimers", 1);
-  await t.test("reports an error of Redis with its remedy, and without the key", async (t) => {
+function testFaults(running: () => Running): void {
+  beforeAll(async () => {
+    await running().call("stretchTimers", 1);
+  });
+
+  test("reports an error of Redis with its remedy, and without the key", async (t) => {
+    const { call, onAll, healed, warned } = running();
     await onAll("ACL", "SETUSER", "default", "-evalsha");
     t.onTestFinished(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
     await assert.rejects(
@@ -177,7 +196,9 @@ async function testFaults(t: TestContext, running: Running): Promise<void> {
     );
     await warned(/lacks a permission/);
   });
-  await t.test("trap 4: does not repeat a check whose reply was lost", async () => {
+
+  test("trap 4: does not repeat a check whose reply was lost", async () => {
+    const { call, check, turn, healed } = running();
     await check("lost");
     await turn("cut");
     assert.equal((await check("lost")).source, "fail-open");
@@ -186,8 +207,10 @@ async function testFaults(t: TestContext, running: Running): Promise<void> {
     const { remaining } = await call("peek", { policy: "bucket", key: "lost" });
     assert.ok(remaining >= 8, `${remaining} of 10 units are left after two checks`);
   });
+
   for (const fault of ["mute", "refuse"]) {
-    await t.test(`falls back during an outage (${fault}), and returns to Redis`, async () => {
+    test(`falls back during an outage (${fault}), and returns to Redis`, async () => {
+      const { check, turn, healed } = running();
       await turn(fault);
       const decisions = await Promise.all([..."abcdefgh"].map((key) => check(`${fault} ${key}`)));
       for (let times = 0; times < (fault === "mute" ? 1 : 6); times += 1)
@@ -202,10 +225,10 @@ async function testFaults(t: TestContext, running: Running): Promise<void> {
 }
 
 for (const [name, setup] of Object.entries(SETUPS)) {
-  test(name, async (t) => {
-    const running = await start(t, setup);
-    await testCalls(t, running, setup);
-    await testFaults(t, running);
+  describe(name, () => {
+    const running = startForSuite(setup);
+    testCalls(running, setup);
+    describe("with faults", () => testFaults(running));
   });
 }
 
@@ -225,13 +248,13 @@ test("workerd: calls that end with their request do not block later ones", async
   );
 });
 
-test("workerd: send works over many requests", async (t) => {
+describe("workerd: send works over many requests", () => {
   const store = UPSTASH_STORE.replace(
     /client: .*\)/,
     "send: (command, args) => Redis.fromEnv().exec([command, ...args]) })",
   );
   const setup = { runtime: "workerd", store, behind: "rest" } as const;
-  await testCalls(t, await start(t, setup), setup);
+  testCalls(startForSuite(setup), setup);
 });
 
 test("workerd runs the documented Worker", async (t) => {

@@ -7,8 +7,8 @@ import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { packPackages, userEnvironment } from "tidegate-test-support/packed";
+import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import type { TestContext } from "vitest";
 
 export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
@@ -41,7 +41,7 @@ export async function install(programs: string[], libraries: string[]): Promise<
 }
 
 /** Starts a server. Returns a function that sends it a request from an address, and has its `url`. */
-export async function serve(t: TestContext, program: string, args: (port: number) => string[]) {
+export async function serve(scope: Scope, program: string, args: (port: number) => string[]) {
   const port = await freePort();
   const child = spawn(program, args(port), {
     cwd: project,
@@ -49,7 +49,7 @@ export async function serve(t: TestContext, program: string, args: (port: number
     stdio: ["ignore", "ignore", "inherit"],
   });
   // After SIGKILL, the processes that wrangler has started would stay.
-  t.onTestFinished(() => {
+  scope.onTestFinished(() => {
     child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL");
   });
   const url = `http://127.0.0.1:${port}`;
@@ -60,7 +60,7 @@ export async function serve(t: TestContext, program: string, args: (port: number
 }
 
 /** Bundles a Worker and serves it. Its bindings are the variables of Upstash in `env`. */
-export async function serveWorker(t: TestContext, file: string, url = "", flags = "") {
+export async function serveWorker(scope: Scope, file: string, url = "", flags = "") {
   await run(
     bin("esbuild"),
     file,
@@ -84,7 +84,7 @@ export async function serveWorker(t: TestContext, file: string, url = "", flags 
         (name = "internet", network = (allow = ["local"]))],
       sockets = [(name = "http", http = (), service = "main")]);`,
   );
-  return serve(t, bin("workerd"), (port) => [
+  return serve(scope, bin("workerd"), (port) => [
     "serve",
     "config.capnp",
     `--socket-addr=http=127.0.0.1:${port}`,

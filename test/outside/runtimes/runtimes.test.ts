@@ -8,8 +8,9 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startRedis } from "tidegate-test-support/redis-server";
+import { suiteScope } from "tidegate-test-support/suite-scope";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
-import { afterAll, beforeAll, test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 import { BUN, bin, env, install, project, run, serve, serveWorker, WORKERD } from "./project.ts";
 
 const PROGRAMS = ["node@20.16.0", BUN, "deno@2.9.6", ...WORKERD];
@@ -146,30 +147,40 @@ test("workerd runs the documented servers, with the modules of Node", async (t) 
   }
 });
 
-test("workerd without the modules of Node", async (t) => {
-  const proxy = await startFaultProxy({ target: service.httpPort });
-  t.onTestFinished(() => proxy.stop());
-  const flags = '"no_nodejs_compat", "no_nodejs_compat_v2"';
-  const get = await serveWorker(t, "worker.mjs", `http://127.0.0.1:${proxy.port}`, flags);
+describe("workerd without the modules of Node", () => {
+  const scope = suiteScope();
+  let proxy: Awaited<ReturnType<typeof startFaultProxy>>;
+  let get: Awaited<ReturnType<typeof serveWorker>>;
   const text = async (path: string) => (await get(path, "192.0.2.3")).text();
-  await t.test("decides in memory", async () =>
-    assert.deepEqual(JSON.parse(await text("/library")), library),
-  );
-  await t.test("limits concurrent requests", () => assertLimits(() => get("/api", "192.0.2.4"), 2));
-  await t.test("releases a permit and refunds a request after the response", async () => {
+
+  beforeAll(async () => {
+    proxy = await startFaultProxy({ target: service.httpPort });
+    scope.onTestFinished(() => proxy.stop());
+    const flags = '"no_nodejs_compat", "no_nodejs_compat_v2"';
+    get = await serveWorker(scope, "worker.mjs", `http://127.0.0.1:${proxy.port}`, flags);
+  });
+
+  test("decides in memory", async () =>
+    assert.deepEqual(JSON.parse(await text("/library")), library));
+
+  test("limits concurrent requests", () => assertLimits(() => get("/api", "192.0.2.4"), 2));
+
+  test("releases a permit and refunds a request after the response", async () => {
     for (const path of ["/jobs", "/jobs", "/refund", "/refund"]) {
       await eventually(async () => assert.equal(await text(path), "hello"));
     }
   });
+
   for (const limiter of ["memory", "client"])
-    await t.test(`requests wait for each other in schedule (${limiter})`, async () => {
+    test(`requests wait for each other in schedule (${limiter})`, async () => {
       const sixAtOnce = () =>
         Promise.all(Array.from({ length: 6 }, () => text(`/schedule/${limiter}?key=line`)));
       assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
       assert.equal(await text(`/schedule/${limiter}?key=line&abandon`), "done");
       assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
     });
-  await t.test("falls back during an outage, and returns to the service", async () => {
+
+  test("falls back during an outage, and returns to the service", async () => {
     await proxy.turn({ kind: "refuse" });
     for (let times = 0; times < 10; times += 1) assert.equal(await text("/source"), "fail-open");
     await proxy.turn({ kind: "pass" });

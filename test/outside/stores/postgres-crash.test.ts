@@ -6,7 +6,7 @@ import { calendarWindow, fixedWindow, type Limiter, type PolicyOptions } from "t
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
-import { afterAll, type TestContext, test, vi } from "vitest";
+import { afterAll, test, vi } from "vitest";
 import { DataMark } from "../../../packages/tidegate/src/stores/sql/data-mark.ts";
 import { api, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
@@ -24,8 +24,7 @@ const hour = [fixedWindow({ name: "hour", limit: LIMIT, window: "1h", start: "fi
 const month = [calendarWindow({ name: "month", limit: LIMIT, per: "month" })];
 const crash = () => server.kill().then(server.start);
 /** A mark makes its commit durable, and so would hide a call that does not. */
-const omitMarks = (context: TestContext) =>
-  vi.spyOn(DataMark.prototype, "isDue").mockImplementation(() => false);
+const omitMarks = () => vi.spyOn(DataMark.prototype, "isDue").mockImplementation(() => false);
 
 interface Case {
   readonly policy?: Partial<PolicyOptions>;
@@ -70,7 +69,7 @@ const CASES: Record<string, Case> = {
 
 for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
   test(`kill -9 does not lose ${key}`, async (context) => {
-    omitMarks(context);
+    omitMarks();
     const { limiter } = open(context, {
       api: patiently({ limits: hour, plans: { paid: month }, ...policy }),
     });
@@ -91,7 +90,7 @@ for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
 }
 
 test("kill -9 does not lose hybrid's payments for a long limit", async (context) => {
-  omitMarks(context);
+  omitMarks();
   const { limiter } = open(context, { api: patiently({ ...api, coordination: "hybrid" }) });
   let allowed = 0;
   await eventually(async () => {
@@ -104,27 +103,27 @@ test("kill -9 does not lose hybrid's payments for a long limit", async (context)
 });
 
 test("kill -9 can lose the last checks of a short limit, but no mark", async (context) => {
-  const { mock } = omitMarks(context);
+  const isDue = omitMarks();
   const { limiter, warnings } = open(context, { api: patiently({ limits: hour }) });
   // The server may happen to write its log just before a crash.
   for (let round = 0, kept = 2; kept === 2; round += 1) {
     assert.ok(round < 5, "all checks have waited for the disk");
     await limiter.ping();
-    mock.mockImplementationOnce(() => true);
+    isDue.mockImplementationOnce(() => true);
     for (const _ of ["marked", "plain"]) assert.equal(await take(limiter, `${round}`), "store");
     await crash();
     kept = await used(limiter, `${round}`);
     assert.notEqual(kept, 0);
   }
-  mock.restore();
+  isDue.mockRestore();
   await limiter.ping();
   assert.ok(!warnings.some(({ code }) => code === "TIDEGATE_STORE_LOST_DATA"));
 });
 
 test("a quota gets a warning if no commit of its role waits for the disk", async (context) => {
   const lax = await startPostgres(["synchronous_commit=off"]);
-  const { limiter, warnings } = open(context, { url: lax.url });
   context.onTestFinished(() => lax.stop());
+  const { limiter, warnings } = open(context, { url: lax.url });
   await take(limiter, "k");
   const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
   assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);

@@ -64,10 +64,10 @@ test("a check works inside a transaction that fills the application's pool", asy
 
 test("by default, a limit holds while the application fills PgBouncer's pool", async (context) => {
   const bouncer = await startPgBouncer(server);
+  context.onTestFinished(() => bouncer.stop());
   for (let count = 0; count < 3; count += 1) await hold(context, bouncer.url, "SELECT");
   const limits = [fixedWindow({ limit: 20, window: "36500d" })];
   const { limiter } = open(context, { url: bouncer.url, table: "pooled", api: { limits } });
-  context.onTestFinished(() => bouncer.stop());
   let allowed = 0;
   for (let count = 0; count < 400; count += 1)
     if ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;

@@ -50,18 +50,18 @@ const countOnCredit = (decisions: readonly Decision[]) =>
   decisions.filter(({ allowed, source }) => allowed && source === "credit").length;
 
 test("on a shared key, hybrid needs less than a fifth of the transactions of central", async (context) => {
-  const { mock } = vi.spyOn(InPostgres.prototype, "transact");
+  const transact = vi.spyOn(InPostgres.prototype, "transact");
   const limits = [tokenBucket({ capacity: 5_000, refill: "5000/m" })];
   const transactions = { central: 0, hybrid: 0 };
   for (const coordination of ["central", "hybrid"] as const) {
     const nodes = await startNodes(context, { limits, coordination });
-    mock.resetCalls();
+    transact.mockClear();
     const decisions = await sendChecks(nodes, coordination);
     // The last payments count too.
     await Promise.all(nodes.map((node) => node.close()));
-    transactions[coordination] = mock.calls.length;
+    transactions[coordination] = transact.mock.calls.length;
     context.annotate(
-      `${coordination}: ${CHECKS} checks, ${mock.calls.length} transactions, ${countOnCredit(decisions)} on credit`,
+      `${coordination}: ${CHECKS} checks, ${transact.mock.calls.length} transactions, ${countOnCredit(decisions)} on credit`,
     );
   }
   assert.ok(transactions.hybrid < transactions.central / 5, JSON.stringify(transactions));

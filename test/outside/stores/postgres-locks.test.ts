@@ -56,6 +56,7 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: 30 distant nodes on one key allow its limit, and no more`, async (context) => {
     context.onTestFinished(extendTimeouts());
     const proxy = await startFaultProxy({ target: server.port });
+    context.onTestFinished(() => proxy.stop());
     const url = server.url.replace(`${server.port}`, `${proxy.port}`);
     const policy = {
       ...allowing,
@@ -63,7 +64,6 @@ for (const coordination of ["central", "hybrid"] as const) {
       coordination,
     };
     const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }));
-    context.onTestFinished(() => proxy.stop());
     await proxy.turn({ kind: "delay", ms: 10 });
     let allowed = 0;
     const check = async ({ limiter }: { limiter: Limiter }) => {

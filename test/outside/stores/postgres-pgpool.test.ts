@@ -36,8 +36,8 @@ const open = opener(primary.url);
 for (const [name, settings] of Object.entries(CONFIGURATIONS)) {
   test(`behind Pgpool with ${name}, each read has the latest count`, async (context) => {
     const pgpool = await startPgpool(primary, standby, settings);
-    const pooled = open(context, { url: pgpool.url }).limiter;
     context.onTestFinished(() => pgpool.stop());
+    const pooled = open(context, { url: pgpool.url }).limiter;
     await standby.query("SELECT pg_stat_statements_reset()");
 
     // This limiter bypasses Pgpool, so its writes do not invalidate the cache.

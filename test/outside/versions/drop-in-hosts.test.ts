@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import express from "express";
+import type { FastifyInstance } from "fastify";
 import { memoryStore } from "tidegate";
 import { betterAuthStorage, expressRateLimitStore, nestThrottlerStorage } from "tidegate/drop-in";
 import { describe, test } from "vitest";
@@ -14,15 +15,16 @@ import {
   hostContract,
   userOf,
 } from "../../behaviour/integration/drop-in-contract.ts";
-import { install } from "./install.ts";
+import { install, installForSuite } from "./install.ts";
 
 for (const version of ["6.11.2", "7.5.1"]) {
-  describe(`express-rate-limit ${version}`, { skip }, () => {
-    expressContract(install(`express-rate-limit@${version}`).require("express-rate-limit"));
+  describe(`express-rate-limit ${version}`, { tags: "release" }, () => {
+    const load = installForSuite(`express-rate-limit@${version}`);
+    expressContract({ rateLimit: (options) => load("express-rate-limit").rateLimit(options) });
   });
 }
 
-test("express-rate-limit 5 rejects the store at the start", { skip }, () => {
+test("express-rate-limit 5 rejects the store at the start", { tags: "release" }, () => {
   const rateLimit = install("express-rate-limit@5.5.1").require("express-rate-limit");
   const store = expressRateLimitStore({ store: memoryStore() });
   assert.throws(() => rateLimit({ store }), /The store is not valid/);
@@ -34,19 +36,26 @@ for (const [version, fastify] of [
   ["10.0.1", "5.12.10"],
   ["10.3.0", "5.12.10"],
 ] as const) {
-  describe(`@fastify/rate-limit ${version}`, { skip }, () => {
-    const { require } = install(`@fastify/rate-limit@${version}`, `fastify@${fastify}`);
-    fastifyContract(require("fastify"), require("@fastify/rate-limit"), version.startsWith("10."));
+  describe(`@fastify/rate-limit ${version}`, { tags: "release" }, () => {
+    const load = installForSuite(`@fastify/rate-limit@${version}`, `fastify@${fastify}`);
+    const createApp = (options: object) => load("fastify")(options);
+    const plugin = async (app: FastifyInstance, options: object) => {
+      await app.register(load("@fastify/rate-limit"), options);
+    };
+    // Otherwise Fastify would limit only the routes inside this plugin.
+    Object.assign(plugin, { [Symbol.for("skip-override")]: true });
+
+    fastifyContract(createApp as never, plugin as never, version.startsWith("10."));
   });
 }
 
 for (const version of ["6.0.0", "6.8.0"]) {
-  describe(`@nestjs/throttler ${version}`, { skip }, () => {
+  describe(`@nestjs/throttler ${version}`, { tags: "release" }, () => {
     const nest = ["common", "core", "platform-express"].map((name) => `@nestjs/${name}@10.4.22`);
-    const { require } = install(`@nestjs/throttler@${version}`, ...nest);
-    const { ThrottlerGuard, ThrottlerModule } = require("@nestjs/throttler");
-    const { APP_GUARD, NestFactory } = require("@nestjs/core");
+    const load = installForSuite(`@nestjs/throttler@${version}`, ...nest);
     hostContract(async (t, options, limit) => {
+      const { ThrottlerGuard, ThrottlerModule } = load("@nestjs/throttler");
+      const { APP_GUARD, NestFactory } = load("@nestjs/core");
       const throttlers = [{ ttl: HOUR_MS, limit, getTracker: userOf }];
       const root = {
         module: class Root {},
@@ -63,13 +72,13 @@ for (const version of ["6.0.0", "6.8.0"]) {
 }
 
 for (const version of ["1.6.34", "1.7.0"]) {
-  describe(`better-auth ${version}`, { skip }, () => {
-    const { betterAuth } = install(`better-auth@${version}`).require("better-auth");
+  describe(`better-auth ${version}`, { tags: "release" }, () => {
+    const load = installForSuite(`better-auth@${version}`);
     const users: string[] = [];
     hostContract(async (t, options, max) => {
       const customStorage = betterAuthStorage(options);
       const rateLimit = { enabled: true, window: HOUR_MS / 1_000, max, customStorage };
-      const { handler } = betterAuth({
+      const { handler } = load("better-auth").betterAuth({
         baseURL: "https://example.com",
         logger: { disabled: true },
         rateLimit,

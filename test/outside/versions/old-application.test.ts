@@ -10,10 +10,10 @@ import { afterAll, beforeAll, describe, test } from "vitest";
 import { install } from "./install.ts";
 
 describe("an application", { tags: "release" }, () => {
-  const packed = temporaryFolder("packed");
   let tarballs: string[];
   let redis: RedisServer;
   beforeAll(async () => {
+    const packed = temporaryFolder("packed");
     tarballs = [...(await packPackages(packed, ["tidegate", "dashboard-agent"])).values()];
     redis = await startRedis();
   });

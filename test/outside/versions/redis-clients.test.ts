@@ -12,7 +12,17 @@ import {
   outageContract,
 } from "../../behaviour/integration/own-client-contract.ts";
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
-import { install } from "./install.ts";
+import { installForSuite } from "./install.ts";
+
+/** Returns clients of these kinds. They call `load` only when a test opens one, because their package is installed late. */
+function lateClients<Kind extends string>(
+  kinds: readonly Kind[],
+  load: () => Record<NoInfer<Kind>, OpenClient>,
+) {
+  const clients = {} as Record<Kind, OpenClient>;
+  for (const kind of kinds) clients[kind] = (...args) => load()[kind](...args);
+  return clients;
+}
 
 function contracts(clients: Record<string, OpenClient>, options: Record<string, unknown>): void {
   for (const [kind, open] of Object.entries(clients)) outageContract(kind, open, options);
@@ -37,8 +47,11 @@ function contracts(clients: Record<string, OpenClient>, options: Record<string, 
 
 for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
   describe(`ioredis ${version}`, { tags: "release" }, () => {
-    const { default: Redis, Cluster } = install(`ioredis@${version}`).require("ioredis");
-    const clients = ioredisClients({ Redis, Cluster });
+    const load = installForSuite(`ioredis@${version}`);
+    const clients = lateClients(["server", "cluster", "sentinel"], () => {
+      const { default: Redis, Cluster } = load("ioredis");
+      return ioredisClients({ Redis, Cluster });
+    });
     contracts(clients, { keyPrefix: "app:" });
     outageContract("cluster", clients.cluster, { keyPrefix: "{app}:" });
     for (const options of [
@@ -52,7 +65,10 @@ for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
 
 for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
   describe(`redis ${version}`, { tags: "release" }, () => {
-    const clients = nodeRedisClients(install(`redis@${version}`).require("redis"));
+    const load = installForSuite(`redis@${version}`);
+    const clients = lateClients(["server", "pool", "cluster", "sentinel"], () =>
+      nodeRedisClients(load("redis")),
+    );
     const { server, cluster } = clients;
     contracts(
       version < "5" ? { server, cluster } : clients,
