@@ -17,7 +17,8 @@ const FACTOR = 30;
 
 /**
  * Makes timeouts of 1 s last 30 s in this process. For tests in which no call should time out, and that use no other
- * delay of exactly 1 s or 200 ms. Returns a function that undoes it: pass it to `after`, because files share a process.
+ * delay of exactly 1 s or 200 ms. Returns a function that undoes it, which must be called because files share a
+ * process. `beforeAll(extendTimeouts)` does both.
  */
 export function extendTimeouts(): () => void {
   const { after } = systemTimer;

@@ -5,6 +5,7 @@ import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
 import { CallQueue, systemTimer, unwrapStore } from "tidegate/internal";
 import { createClient } from "tidegate-client";
+import { suiteScope } from "tidegate-test-support/suite-scope";
 import { afterAll, test, vi } from "vitest";
 import { ALL_PERMISSIONS, startFrontends } from "../../server/test/frontend-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
@@ -13,17 +14,15 @@ import { testMiddleware } from "../../tidegate/test/middleware/middleware-contra
 import { connect, serve, socketPath, upTo } from "./support.ts";
 
 const clients = new Map<Limiter, Limiter>();
-const stops: (() => unknown)[] = [];
 afterAll(async () => {
   for (const client of clients.values()) await client.close();
-  for (const stop of stops) await stop();
 });
+const scope = suiteScope();
 
 async function clientOf(limiter: Limiter): Promise<Limiter> {
   if (!clients.has(limiter)) {
     const options = optionsOf.get(limiter)!;
-    const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
-    const { url, access } = await startFrontends(context, { limiter }, options);
+    const { url, access } = await startFrontends(scope, { limiter }, options);
     access.update(ALL_PERMISSIONS);
     clients.set(
       limiter,

@@ -19,6 +19,7 @@ import { joinDashboard } from "tidegate-dashboard-agent";
 import { asDevServer } from "tidegate-test-support/dev-server";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { runAtMost } from "tidegate-test-support/run-at-most";
 import { Rolldown } from "tsdown";
 import { describe, type TestContext, test } from "vitest";
 import { startNode } from "../../server/test/frontends/admin/support.ts";
@@ -38,12 +39,12 @@ const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =
 
 async function setUp(t: TestContext) {
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
+  const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
   const limiters: Limiter[] = [];
   t.onTestFinished(async () => {
     await Promise.all(limiters.map((limiter) => limiter.close()));
   });
-  const admin = await startNode(t, { store: redis.url, policies: { ...policies, other: api } });
-  t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await admin.service.storeAnswers()));
   const warnings: string[] = [];
   const create = (
@@ -82,7 +83,8 @@ async function setUp(t: TestContext) {
   };
 }
 
-const together = { skip: withoutRedis, concurrency: 3 };
+const together = { skip: withoutRedis, concurrent: true };
+runAtMost(3);
 
 describe("changes of an operator", together, () => {
   test("blocks, plans and their undo arrive, and those of other policies are ignored", async (t) => {

@@ -54,13 +54,13 @@ test("no peek frees a caller of CL.THROTTLE, and explain shows the limit of its 
 test("no peek changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
   context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
+  context.onTestFinished(() => redis.stop());
   const cell = { ...policies.cell, timeout: "1s" };
   const { open, http, service } = await startResp(context, {
     store: redis.url,
     policies: { cell },
     resp: { throttlePolicy: "cell" },
   });
-  context.onTestFinished(() => redis.stop());
   await service.ready();
   const send = open();
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");

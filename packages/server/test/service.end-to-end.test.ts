@@ -12,7 +12,7 @@ import {
   withDefaults,
 } from "./service-support.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 const FILE = `
 defaultPolicy: api

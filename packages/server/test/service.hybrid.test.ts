@@ -30,11 +30,11 @@ const WRONG = [
 
 async function start(t: TestContext, more = "") {
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const node = await startNode(t, {
     ...accepted(await load(fileOf(redis.url) + more)),
     ports: TEST_CONFIGURATION.ports,
   });
-  t.onTestFinished(() => redis.stop());
   async function run(line: string, port = node.service.addresses.admin.port) {
     const { code, stdout, stderr } = await runHere(
       [...line.split(" "), "--url", `http://127.0.0.1:${port}`],

@@ -115,10 +115,6 @@ const FRONTENDS: Record<string, Frontend> = {
 async function start(context: TestContext, options: Partial<PolicyOptions>, timers = systemTimers) {
   const paced = createPacedStore();
   const { after } = systemTimer;
-  context.onTestFinished(() => {
-    Object.assign(systemTimer, { after });
-    paced.stopPacing();
-  });
   const gossips = options.coordination === "gossip";
   const port = await freePort();
   const peers = {
@@ -152,6 +148,11 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
     },
     { store: paced.store, timers },
   );
+  // This runs before the service stops, which needs real time.
+  context.onTestFinished(() => {
+    Object.assign(systemTimer, { after });
+    paced.stopPacing();
+  });
   Object.assign(systemTimer, { after: paced.timer.after });
   return { ...started, paced };
 }

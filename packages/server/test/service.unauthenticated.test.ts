@@ -63,12 +63,12 @@ afterAll(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
 async function start(context: TestContext, access = ACCESS, more = "") {
   const timers = createManualTimers();
   const configuration = accepted(await load(POLICIES + PORTS + access + more));
-  // Before the service stops: with manual timers, it would wait for its connections for ever.
+  const { service } = await startTestService(context, configuration, { timers });
+  // The connections end first. With manual timers, the service would wait for them for ever.
   const ends: (() => void)[] = [];
   context.onTestFinished(() => {
     for (const end of ends) end();
   });
-  const { service } = await startTestService(context, configuration, { timers });
   const open = async (name: keyof typeof service.addresses) => {
     const socket = connect(service.addresses[name]!).on("error", () => undefined);
     ends.push(() => socket.destroy());

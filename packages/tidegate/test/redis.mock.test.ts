@@ -13,6 +13,12 @@ test("a mock as the client is rejected, with the advice to test in memory", () =
 test("a mock in place of the module is rejected in the same way", (t) => {
   const require = createRequire(import.meta.url);
   require("ioredis");
-  t.mock.property(require.cache[require.resolve("ioredis")]!, "exports", { Command: {} });
+  const loaded = require.cache[require.resolve("ioredis")]!;
+  const { exports } = loaded;
+  loaded.exports = { Command: {} };
+  t.onTestFinished(() => {
+    loaded.exports = exports;
+  });
+
   assert.throws(() => redisStore({ url: "redis://host" }), /test in memory/);
 });

@@ -11,14 +11,14 @@ import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { afterAll, type TestContext, test } from "vitest";
+import { beforeAll, type TestContext, test } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 import { InRows } from "../src/stores/sql/sql-store.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 function createFile(): string {
   const folder = temporaryFolder("sqlite");

@@ -7,7 +7,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { sized } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { afterAll, test } from "vitest";
+import { beforeAll, test } from "vitest";
 import {
   equalsMemory,
   onDatabase,
@@ -17,7 +17,7 @@ import { storeContract } from "../../../test/behaviour/integration/store-contrac
 import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 
 const folder = temporaryFolder("sqlite");
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 storeContract(
   "SQLite",

@@ -7,13 +7,15 @@ import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
 import { withoutRedis } from "tidegate-test-support/redis-server";
-import { test, vi } from "vitest";
+import { beforeEach, test, vi } from "vitest";
 import type { StoredFormat } from "./format.ts";
 import { FORMATS, listSamples, readSample, SAMPLES } from "./samples.ts";
 
 // The name of a node has that of its machine, which does not belong in a sample.
-vi.spyOn(os, "hostname").mockImplementation(() => "sample");
-syncBuiltinESMExports();
+beforeEach(() => {
+  vi.spyOn(os, "hostname").mockImplementation(() => "sample");
+  syncBuiltinESMExports();
+});
 
 const RECORD = process.env.TIDEGATE_TEST_RECORD;
 const optionsOf = (name: string) => ({ skip: name.startsWith("redis") && withoutRedis });

@@ -16,9 +16,10 @@ import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts
 
 const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] });
 
+beforeAll(extendTimeouts);
+
 describe("any client", { skip: withoutRedis }, () => {
   let redis: RedisServer;
-  afterAll(extendTimeouts());
   beforeAll(async () => {
     redis = await startRedis();
   });
@@ -43,11 +44,11 @@ describe("any client", { skip: withoutRedis }, () => {
     const bug = new TypeError("a function is missing");
     // The first is also needed to connect.
     for (const method of ["write", "resolve"] as const) {
-      const { mock } = vi
+      const spy = vi
         .spyOn(ScriptBatch.prototype, method)
         .mockImplementation(() => assert.fail(bug));
       await assert.rejects(check(), bug);
-      mock.restore();
+      spy.mockRestore();
     }
     assert.equal((await check()).source, "store");
     await limiter.close();
@@ -164,21 +165,21 @@ describe("any client", { skip: withoutRedis }, () => {
 
   test("a client of redis without connect() gets an error with a remedy, and works after it", async (t) => {
     const client = createClient({ url: redis.url });
+    t.onTestFinished(() => client.destroy());
     const { limiter, check } = open(t, { client });
     assert.equal((await check()).source, "fail-closed");
     await assert.rejects(limiter.ping(), /call its connect\(\)/);
     await client.connect();
-    t.onTestFinished(() => client.destroy());
     await eventually(async () => assert.equal((await check()).source, "store"));
   });
 
   for (const [name, create] of Object.entries({ createClient, createClientPool })) {
     test(`a check waits for the connect() of ${name} that follows it`, async (t) => {
       const client = create({ url: redis.url });
+      t.onTestFinished(() => client.destroy());
       const checked = open(t, { client }).check();
       await settled();
       await client.connect();
-      t.onTestFinished(() => client.destroy());
       assert.equal((await checked).source, "store");
     });
   }

@@ -11,7 +11,7 @@ import {
 } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, test } from "vitest";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 const upTo = (capacity: number) => ({
   limits: [tokenBucket({ capacity, refill: "1/1d" })],

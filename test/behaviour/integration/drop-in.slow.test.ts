@@ -73,8 +73,8 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
       controllers: [createController({ orders: [] })],
       providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
     });
-    const url = await serve(t, (await app.init()).getHttpServer());
     t.onTestFinished(() => app.close());
+    const url = await serve(t, (await app.init()).getHttpServer());
     return url;
   },
 };
@@ -220,10 +220,7 @@ test("express-rate-limit: middlewares with other prefixes count apart", async (t
 });
 
 /** Runs hits at random times, with `Date` as the clock of a library's own store and of the drop-in. */
-function compareHits(
-  t: TestContext,
-  start: (options: DropInOptions) => () => Promise<[unknown, unknown]>,
-) {
+function compareHits(start: (options: DropInOptions) => () => Promise<[unknown, unknown]>) {
   vi.useFakeTimers({ toFake: ["Date", "setInterval", "clearInterval"], now: 1_234_567 });
   const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
   return fc.assert(
@@ -238,8 +235,8 @@ function compareHits(
   );
 }
 
-test("express-rate-limit: counts and reset times equal those of its own store", (t) =>
-  compareHits(t, (options) => {
+test("express-rate-limit: counts and reset times equal those of its own store", () =>
+  compareHits((options) => {
     const [own, theirs] = [expressRateLimitStore(options), new MemoryStore()];
     for (const store of [own, theirs]) store.init({ windowMs: 10_000 } as Options);
     return async () => [await own.increment("k"), { ...(await theirs.increment("k")) }];
@@ -310,8 +307,8 @@ describe("@nestjs/throttler", () => {
   }
 
   for (const blockMs of [0, 3_000, 10_000, 25_000]) {
-    test(`with a blockDuration of ${blockMs}, the answers equal those of its own storage`, (t) =>
-      compareHits(t, (options) => {
+    test(`with a blockDuration of ${blockMs}, the answers equal those of its own storage`, () =>
+      compareHits((options) => {
         const storages = [nestThrottlerStorage(options), new ThrottlerStorageService()] as const;
         const hit = async (storage: (typeof storages)[number]) => {
           const { isBlocked, totalHits, timeToExpire, timeToBlockExpire } = await storage.increment(

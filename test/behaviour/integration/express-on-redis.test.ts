@@ -14,7 +14,7 @@ import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, test } from "vitest";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 // extendTimeouts() would also extend a turn after 200 ms, or a renewal after 1 s.
 const PACE_MS = 60;

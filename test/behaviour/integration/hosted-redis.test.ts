@@ -98,9 +98,10 @@ const readSlowly = () =>
 describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: true }, () => {
   beforeAll(() => {
     const { lookup } = dns;
-    vi.spyOn(dns, "lookup").mockImplementation((host: string, ...rest: [never]) =>
-      lookup(host === NAME ? "127.0.0.1" : host, ...rest),
-    );
+    const spy = vi
+      .spyOn(dns, "lookup")
+      .mockImplementation((host, ...rest) => lookup(host === NAME ? "127.0.0.1" : host, ...rest));
+    return () => spy.mockRestore();
   });
 
   for (const kind of ["", "+cluster", "+sentinel"]) {

@@ -14,8 +14,9 @@ import {
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { type TestContext, test } from "vitest";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { beforeAll, describe, test } from "vitest";
 
 const bucket = tokenBucket({ name: "bucket", capacity: 10_000, refill: "1/d" });
 const log = (limit: number) => slidingLog({ limit, window: "1h" });
@@ -34,7 +35,7 @@ const LIMITS = {
 };
 
 /** Starts two nodes, and waits until both decide in memory. */
-async function setUp(t: TestContext) {
+async function setUp(scope: Scope) {
   const redis = await startRedis();
   const policies: Record<string, PolicyOptions> = {};
   for (const [name, limits] of Object.entries(LIMITS))
@@ -54,15 +55,11 @@ async function setUp(t: TestContext) {
       telemetry: { onWarning() {} },
     }),
   );
-  t.onTestFinished(async () => {
+  scope.onTestFinished(async () => {
     for (const node of nodes) await node.close();
     await redis.stop();
   });
-  /** Returns the allowed ones of 40 concurrent calls. */
-  const flood = async <Answer extends Decision>(call: (node: Limiter) => Promise<Answer>) => {
-    const answers = await Promise.all(Array.from({ length: 40 }, (_, at) => call(nodes[at % 2]!)));
-    return answers.filter(({ allowed }) => allowed);
-  };
+
   for (const node of nodes)
     for (const policy of Object.keys(LIMITS))
       await eventually(async () => {
@@ -70,15 +67,24 @@ async function setUp(t: TestContext) {
         const decisions = await Promise.all([check(), check(), check()]);
         assert.equal(decisions[2].source, "credit");
       });
-  return { redis, nodes, flood };
+  return { redis, nodes };
 }
 
-test("limits that take no credit are exact", {
-  skip: withoutRedis,
-}, async (t) => {
-  const { redis, nodes, flood } = await setUp(t);
+describe("limits that take no credit are exact", { skip: withoutRedis }, () => {
+  const scope = suiteScope();
+  let redis: RedisServer;
+  let nodes: Limiter[];
+  beforeAll(async () => {
+    ({ redis, nodes } = await setUp(scope));
+  });
 
-  await t.test("after a plan that memory decided, and under an override", async () => {
+  /** Returns the allowed ones of 40 concurrent calls. */
+  const flood = async <Answer extends Decision>(call: (node: Limiter) => Promise<Answer>) => {
+    const answers = await Promise.all(Array.from({ length: 40 }, (_, at) => call(nodes[at % 2]!)));
+    return answers.filter(({ allowed }) => allowed);
+  };
+
+  test("after a plan that memory decided, and under an override", async () => {
     for (const policy of Object.keys(FIVE))
       for (const [key, expected] of [
         ["ada", 5],
@@ -87,13 +93,13 @@ test("limits that take no credit are exact", {
         assert.equal((await flood((node) => node.check({ policy, key }))).length, expected, policy);
   });
 
-  await t.test("a denied list takes nothing from its bucket", async () => {
+  test("a denied list takes nothing from its bucket", async () => {
     const list = ["plain", "mixed"].map((policy) => ({ policy, key: "bob" }));
     assert.equal((await flood((node) => node.check(list))).length, 5);
     assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 9_995);
   });
 
-  await t.test("settled permits are free for all nodes", async () => {
+  test("settled permits are free for all nodes", async () => {
     const reserve = (node: Limiter) => node.reserve({ policy: "jobs", key: "ada" });
     const held = await flood(reserve);
     assert.equal(held.length, 5);
@@ -101,12 +107,12 @@ test("limits that take no credit are exact", {
     assert.equal((await flood(reserve)).length, 5);
   });
 
-  await t.test("a soft limit marks the requests beyond it", async () => {
+  test("a soft limit marks the requests beyond it", async () => {
     const allowed = await flood((node) => node.check({ policy: "soft", key: "ada" }));
     assert.deepEqual([allowed.length, allowed.filter(({ soft }) => soft).length], [40, 35]);
   });
 
-  await t.test("in an outage, each node counts alone", async () => {
+  test("in an outage, each node counts alone", async () => {
     await redis.stop();
     for (const policy of Object.keys(FIVE)) {
       const allowed = await flood((node) => node.check({ policy, key: "eve" }));

@@ -9,6 +9,7 @@ import { redisStore } from "tidegate/redis";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { patient } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import { runAtMost } from "tidegate-test-support/run-at-most";
 import { startWatched } from "tidegate-test-support/sentinel";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
@@ -38,6 +39,8 @@ describe("on other stores, and in outages", {
   tags: "long",
   skip: withoutRedis,
 }, () => {
+  runAtMost(4);
+
   for (const [name, start] of Object.entries({
     Cluster: () => startRedisCluster(),
     Sentinel: () => startWatched(1_000),

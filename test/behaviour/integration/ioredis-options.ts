@@ -36,7 +36,7 @@ export function ioredisOptions(
   let Cluster: typeof Ioredis.Cluster;
   let redis: RedisServer;
   let cluster: RedisCluster;
-  afterAll(extendTimeouts());
+  beforeAll(extendTimeouts);
   beforeAll(async () => {
     ({ Redis, Cluster } = await load());
     [redis, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
@@ -117,11 +117,11 @@ export function ioredisOptions(
       const request = requestsOf(t, 1)[0]!;
       const { slot, owner, other } = placeOf(request.key);
       const proxy = await startFaultProxy({ target: other.port });
+      t.onTestFinished(() => proxy.stop());
       const redisOptions = { enableAutoPipelining: true };
       const client = clusterThrough(other, proxy.port, { enableAutoPipelining, redisOptions });
       const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
       const limiter = open(t, client, { limits }, 1);
-      t.onTestFinished(() => proxy.stop());
       await limiter.ping();
       const setSlot = async (node: RedisServer, state: string, peer: RedisServer) =>
         node.client.call("CLUSTER", "SETSLOT", slot, state, await peer.client.cluster("MYID"));
@@ -195,10 +195,10 @@ export function ioredisOptions(
         void proxy.turn({ kind: isCut ? "cut" : "pass" });
       };
       const proxy = await startFaultProxy({ target: server.port, heard });
+      t.onTestFinished(() => proxy.stop());
       const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
       const given = kind === "a wrapped client" ? wrapped(client as Ioredis.Redis) : client;
       const limiter = open(t, given, { limits: [bucket] });
-      t.onTestFinished(() => proxy.stop());
       assert.equal((await limiter.check(request)).remaining, 2);
       cuts = 1;
       const { source } = await limiter.check(request);
@@ -220,10 +220,10 @@ export function ioredisOptions(
     const pieces: Buffer[] = [];
     const heard = (piece: Buffer) => void pieces.push(piece);
     const proxy = await startFaultProxy({ target: redis.port, heard });
+    t.onTestFinished(() => proxy.stop());
     const client = new Redis(proxy.port);
     await client.ping();
     const limiter = open(t, client, { limits: [bucket] });
-    t.onTestFinished(() => proxy.stop());
     const request = requestsOf(t, 1)[0]!;
     assert.equal((await limiter.check(request)).source, "store");
     // So the long text does not count against the timeout of the check.

@@ -15,7 +15,7 @@ import {
 import { assertDeniedListsHurtNobody, POLICIES } from "tidegate-test-support/shared-limits";
 import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }, () => {
   let cluster: RedisCluster;

@@ -29,7 +29,7 @@ async function delay(t: TestContext, target: number, roundTripMs: number): Promi
 }
 
 /** Stretches the proxy's delays and the limiter's timeouts alike, so that the delays of a busy machine matter less. */
-function slowDownTimers(t: TestContext): void {
+function slowDownTimers(): void {
   const { after } = systemTimer;
   const slowly: typeof after = (delayMs, ...rest) => after(4 * delayMs, ...rest);
   vi.spyOn(systemTimer, "after").mockImplementation(slowly);
@@ -48,7 +48,7 @@ function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout
 
 describe("a distant Redis", { skip: withoutRedis }, () => {
   test("decides the first check, with TLS and a password", { tags: "long" }, async (t) => {
-    slowDownTimers(t);
+    slowDownTimers();
     const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
     const port = await freePort();
     const files = ["--tls-cert-file", pem("certificate"), "--tls-key-file", pem("key")];

@@ -6,12 +6,12 @@ import { connectRedis } from "tidegate/internal/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
-import { afterAll, describe, type TestContext, test } from "vitest";
+import { beforeAll, describe, type TestContext, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 const LOST = "TIDEGATE_STORE_LOST_DATA";
 const UNSAVED = "TIDEGATE_STORE_NOT_PERSISTENT";

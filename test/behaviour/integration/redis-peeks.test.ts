@@ -20,7 +20,7 @@ const POLICIES = [
   { ...jobs, name: "jobs" },
 ].map((limit) => policyOf([limit]));
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 describe("peeks in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;

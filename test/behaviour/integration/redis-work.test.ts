@@ -40,8 +40,8 @@ const policies = {
   },
 };
 
-afterAll(extendTimeouts());
-afterAll(ignorePauses());
+beforeAll(extendTimeouts);
+beforeAll(ignorePauses);
 
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;

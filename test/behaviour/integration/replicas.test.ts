@@ -81,15 +81,15 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     context.onTestFinished(async () => {
       await Promise.all([master.stop(), replica.stop()]);
     });
-    const sent = vi.spyOn(master.client, "sendCommand").mock;
+    const sent = vi.spyOn(master.client, "sendCommand");
     const limiter = open({ client: master.client });
     context.onTestFinished(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     await limiter.checkEach(requests);
-    sent.resetCalls();
+    sent.mockClear();
     await limiter.checkEach(requests);
-    const checks = sent.calls.filter((call) => `${call[0].args[2]}`.includes("{api:"));
+    const checks = sent.mock.calls.filter((call) => `${call[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });
 
@@ -140,7 +140,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const limiter = open(options);
     context.onTestFinished(() => limiter.close().then(end));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
-    const sent = vi.spyOn(options.client, "sendCommand").mock;
+    const sent = vi.spyOn(options.client, "sendCommand");
     const name = redisKey("tidegate", "api", "lost");
     process.kill(replica.pid, "SIGSTOP");
     const answer = sourceOf(limiter, "lost");
@@ -149,7 +149,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const source = await answer;
     process.kill(replica.pid, "SIGCONT");
     assert.equal(source, "fail-closed");
-    const waits = sent.calls.map((call) => call[0]).filter((one) => one.name === "WAIT");
+    const waits = sent.mock.calls.map((call) => call[0]).filter((one) => one.name === "WAIT");
     assert.equal(new Set(waits).size, waits.length);
   });
 

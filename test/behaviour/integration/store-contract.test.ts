@@ -7,13 +7,13 @@ import { type RedisClient, redisStore } from "tidegate/redis";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { protocolOf } from "tidegate-test-support/stores";
-import { afterAll } from "vitest";
+import { beforeAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };
 const ofClients = { tags: "long", skip: withoutRedis };
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 storeContract(
   "memory",

@@ -38,13 +38,13 @@ describe("under hybrid", { skip: withoutRedis }, () => {
 
   test("limitFetch with a client pauses its own process, and reports the remedy", async (t) => {
     const redis = await startRedis();
+    t.onTestFinished(() => redis.stop());
     const { url } = await serve(t, {
       store: redis.url,
       coordination: "hybrid",
       policies,
       access: { callers: {}, anonymous: { permissions: ["check", "hold", "block"] } },
     });
-    t.onTestFinished(() => redis.stop());
     const causes: unknown[] = [];
     const fetch = vi.fn(
       async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } }),

@@ -51,12 +51,10 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
   const [limiter, other] = [await join(), await join()];
   const pauses: unknown[] = [];
   const { block } = limiter;
-  const blocks = vi
-    .spyOn(limiter, "block")
-    .mockImplementation((key: typeof KEY, duration: string) => {
-      pauses.push(Number.parseInt(duration, 10));
-      return block(key, duration);
-    });
+  const blocks = vi.spyOn(limiter, "block").mockImplementation((key, duration) => {
+    pauses.push(Number.parseInt(duration, 10));
+    return block(key, duration);
+  });
   const reports: string[] = [];
   const fetch = limitFetch({
     limiter,

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { Store } from "tidegate";
 import { extendTimeouts } from "tidegate-test-support/patient";
+import { runAtMost } from "tidegate-test-support/run-at-most";
 import { describe, type TestContext, test } from "vitest";
 import { read } from "../../tidy/repository-files.ts";
 import { FAULTS, type Fault } from "./faults.ts";
@@ -53,6 +54,7 @@ export function faultSuite<Site extends { createStore(): Store }>(
 
   for (const row of rows) if (row.pace !== "waits") add(row);
   describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
+    runAtMost(4);
     for (const row of rows) if (row.pace === "waits") add(row);
   });
 

@@ -5,8 +5,9 @@ import assert from "node:assert/strict";
 import { Redis } from "ioredis";
 import { FLOODS, flood } from "tidegate-test-support/floods";
 import { freePort } from "tidegate-test-support/free-port";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
-import { test } from "vitest";
+import { beforeAll, describe, test } from "vitest";
 import { hashToken } from "../../../packages/server/src/access/token.ts";
 import {
   createGrpcClient,
@@ -27,10 +28,8 @@ const NODE_OPTIONS = [
 const CHECK = { policy: "api", key: "k" };
 const headers = { authorization: "Bearer good" };
 
-// Anonymous clients may do more than unauthenticated ones, so they test the budget harder.
-test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
-  tags: "long",
-}, async (t) => {
+/** Anonymous clients may do more than unauthenticated ones, so they test the budget harder. */
+async function start(scope: Scope) {
   const [resp, peers] = [await freePort(), await freePort()];
   const service = await startTidegate(
     `resp: { port: ${resp} }
@@ -44,16 +43,31 @@ policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1
     undefined,
     NODE_OPTIONS,
   );
-  t.onTestFinished(service.stop);
+  scope.onTestFinished(service.stop);
   const { httpPort: http, grpcPort: grpc, adminPort: admin } = service;
   const openRedis = () =>
     new Redis({ port: resp, host: "127.0.0.1", password: "good", retryStrategy: () => null });
   const pooled = openRedis();
-  t.onTestFinished(() => pooled.disconnect());
+  scope.onTestFinished(() => pooled.disconnect());
   await pooled.ping();
+
+  return { ports: { http, grpc, admin, resp, peers }, openRedis, pooled };
+}
+
+describe("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
+  tags: "long",
+}, () => {
+  const scope = suiteScope();
+  let service: Awaited<ReturnType<typeof start>>;
+  beforeAll(async () => {
+    service = await start(scope);
+  });
+
   for (const [name, one] of Object.entries(FLOODS)) {
-    await t.test(`${one.port}: ${name}`, async (context) => {
-      const sockets = await flood(one, { http, grpc, admin, resp, peers }[one.port]);
+    test(`${one.port}: ${name}`, async (context) => {
+      const { ports, openRedis, pooled } = service;
+      const { http, grpc, admin, peers } = ports;
+      const sockets = await flood(one, ports[one.port]);
       const [redis, channel] = [openRedis(), createGrpcClient(grpc)];
       context.onTestFinished(() => {
         for (const socket of sockets) socket.destroy();

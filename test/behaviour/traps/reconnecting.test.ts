@@ -20,7 +20,7 @@ import {
 } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
 import type { SharedTestStore } from "tidegate-test-support/stores";
-import { afterAll, describe, type TestContext, test, vi } from "vitest";
+import { beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { readLogin } from "../../../packages/tidegate/src/stores/redis/connectors.ts";
 import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/sentinels.ts";
@@ -29,7 +29,7 @@ import { createManualTimer } from "../../../packages/tidegate/test/support/manua
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 import { blockProcess } from "../store-faults/busy-start.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 const request = { policy: "api", key: "a" };
 
@@ -105,8 +105,8 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     const client = new Redis({ port: server.port, retryStrategy: () => 60_000 });
     const store = redisStore({ client });
     const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
-    context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     context.onTestFinished(() => server.stop());
+    context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
     assert.equal((unwrapStore(store) as SharedTestStore).remote.connecting(), undefined);
@@ -136,8 +136,8 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
 describe("Sentinels", { skip: withoutRedis }, () => {
   test("trap 36: the client leaves an old primary that still accepts writes", async (context) => {
     const { master, replica, sentinel, url, stop } = await startWatched(60_000);
-    const { check, warnings } = open(context, { url });
     context.onTestFinished(stop);
+    const { check, warnings } = open(context, { url });
     assert.equal(await check(), "store 99");
     await eventually(async () => {
       assert.match(String(await sentinel.client.call("CLIENT", "LIST")), / sub=1 /);
@@ -165,19 +165,19 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     const client = new Redis({ lazyConnect: true });
     const address = readLogin(`redis+sentinel://127.0.0.1:${proxy.port}/main`, {});
     const warnings: string[] = [];
-    context.onTestFinished(
-      followSentinels(client, address, timer, ({ message }) => warnings.push(message)),
-    );
     context.onTestFinished(async () => {
       await Promise.all([proxy.stop(), server.stop()]);
     });
+    context.onTestFinished(
+      followSentinels(client, address, timer, ({ message }) => warnings.push(message)),
+    );
     const isSubscribed = async () =>
       assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
     await eventually(isSubscribed);
     for (const _ of [1, 2, 3]) {
       const ping = vi.spyOn(Redis.prototype, "ping");
       await timer.advanceMs(15_000);
-      await ping.mock.calls[0]!.result;
+      await ping.mock.results[0]!.value;
       ping.mockRestore();
     }
     assert.deepEqual([proxy.accepted, warnings], [1, []]);
@@ -209,8 +209,8 @@ test("a slot that stays in migration is the reason in the log", {
   skip: withoutRedis,
 }, async (context) => {
   const cluster = await startRedisCluster();
-  const { limiter, warnings } = open(context, { url: cluster.url });
   context.onTestFinished(() => cluster.stop());
+  const { limiter, warnings } = open(context, { url: cluster.url });
   const slot = slotOf(redisKey("tidegate", "log", "a"));
   const place = Math.floor((3 * slot) / 16_384);
   const [from, to] = [cluster.nodes[place]!.client, cluster.nodes[(place + 1) % 3]!.client];

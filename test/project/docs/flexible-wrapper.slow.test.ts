@@ -5,10 +5,10 @@ import { Redis } from "ioredis";
 import flexible from "rate-limiter-flexible";
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { importWrapper, START_MS } from "tidegate-test-support/side-by-side";
 import { sized } from "tidegate-test-support/size";
-import { test, vi } from "vitest";
+import { afterAll, beforeAll, describe, test, vi } from "vitest";
 
 const { RateLimiterMemory, RateLimiterRedis } = flexible;
 const { createRateLimiter, closeRateLimiters } = await importWrapper(
@@ -68,14 +68,18 @@ test("an option that it lacks is rejected", async () => {
   );
 });
 
-test("on Redis", { skip: withoutRedis }, async (t) => {
-  const redis = await startRedis();
-  const storeClient = new Redis(redis.url, { retryStrategy: () => null }).on("error", () => {});
-  t.onTestFinished(async () => {
+describe("on Redis", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  let storeClient: Redis;
+  beforeAll(async () => {
+    redis = await startRedis();
+    storeClient = new Redis(redis.url, { retryStrategy: () => null }).on("error", () => {});
+  });
+  afterAll(async () => {
     await Promise.all([closeRateLimiters(), redis.stop()]);
   });
 
-  await t.test("a burst gets only its points, and a new count starts after the block", async () => {
+  test("a burst gets only its points, and a new count starts after the block", async () => {
     const logins = createRateLimiter({
       storeClient,
       points: 10,
@@ -91,7 +95,7 @@ test("on Redis", { skip: withoutRedis }, async (t) => {
     assert.equal((await logins.consume("ada")).remainingPoints, 9);
   });
 
-  await t.test("it answers as the original does, before and during an outage", async () => {
+  test("it answers as the original does, before and during an outage", async () => {
     const cases = (await fc.sample(fc.tuple(OPTIONS, STEPS), { numRuns: 18 })).map(
       ([drawn, steps], index) => {
         const options = { ...drawn, keyPrefix: `case-${index}` };

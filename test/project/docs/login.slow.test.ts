@@ -63,8 +63,8 @@ test("three nodes verify five wrong passwords, also among correct ones", {
 }, async (t) => {
   t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
-  const nodes = [1, 2, 3].map(() => startNode(t, { store: redisStore({ url: redis.url }) }));
   t.onTestFinished(() => redis.stop());
+  const nodes = [1, 2, 3].map(() => startNode(t, { store: redisStore({ url: redis.url }) }));
   const atOnce = (length: number, ...checks: (typeof right)[]) =>
     Promise.all(Array.from({ length }, (_, at) => nodes[at % 3]!(checks[at % checks.length]!)));
 
@@ -78,8 +78,8 @@ test("a login succeeds if Redis stops during the password check", {
 }, async (t) => {
   t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
-  const logIn = startNode(t, { store: redisStore({ url: redis.url }) });
   t.onTestFinished(() => redis.stop());
+  const logIn = startNode(t, { store: redisStore({ url: redis.url }) });
   assert.equal(await logIn(() => redis.stop().then(right)), 200);
 });
 

@@ -84,7 +84,9 @@ test("regions with a Redis each share a limit, also while one is down", {
     timeout: "1s",
     shadow: true,
   });
-  t.onTestFinished(trial.close);
+  t.onTestFinished(async () => {
+    await trial.close();
+  });
   assert.equal(await send(trial, "dee", 120), 120);
   await counts(us, "dee", 100);
 

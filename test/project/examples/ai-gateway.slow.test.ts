@@ -35,8 +35,8 @@ async function start(context: TestContext, upstream: object = {}, clock?: Clock)
   const model = createModelServer();
   const settings = standInSettings(await listen(context, model));
   const send = fetch;
-  vi.spyOn(globalThis, "fetch").mockImplementation((url: string, init: RequestInit) => {
-    if (url.startsWith(settings.upstreams[0]!.url))
+  vi.spyOn(globalThis, "fetch").mockImplementation((url, init = {}) => {
+    if (String(url).startsWith(settings.upstreams[0]!.url))
       received.push({
         headers: Object.fromEntries(init.headers as Headers),
         body: JSON.parse(`${init.body}`),
@@ -193,10 +193,10 @@ async function startProcess(context: TestContext) {
   const redis = await startRedis();
   const args = ["--conditions=@tidegate/source", "examples/ai-gateway/server.ts", "0"];
   const child = spawn(process.execPath, args, { env: { REDIS_URL: redis.url } });
+  context.onTestFinished(() => redis.stop());
   context.onTestFinished(() => {
     child.kill("SIGKILL");
   });
-  context.onTestFinished(() => redis.stop());
   const url = /http:\S+\d/.exec(String(await once(child.stdout, "data")))![0];
   return { redis, child, url };
 }

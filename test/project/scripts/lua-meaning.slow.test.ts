@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
-import { test } from "vitest";
+import { afterAll, beforeAll, describe, test } from "vitest";
 
 const { link } = await import(new URL("../../../scripts/lua/link.mjs", import.meta.url).href);
 
@@ -136,9 +136,13 @@ function secondStage([declarations, statements]: Program): string {
   return link(files, "main.lua").text;
 }
 
-test("linking keeps the meaning", { skip: withoutRedis }, async (t) => {
-  const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
+describe("linking keeps the meaning", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  beforeAll(async () => {
+    redis = await startRedis();
+  });
+  afterAll(() => redis.stop());
+
   const show =
     "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
   const run = (code: string) =>
@@ -151,12 +155,10 @@ test("linking keeps the meaning", { skip: withoutRedis }, async (t) => {
     await inSecondStage(program);
   }
 
-  for (const [name, program] of Object.entries(PROGRAMS))
-    await t.test(name, () => inBothStages(program));
+  for (const [name, program] of Object.entries(PROGRAMS)) test(name, () => inBothStages(program));
   for (const [name, program] of Object.entries(SECOND_STAGE))
-    await t.test(name, () => inSecondStage(program));
-  await t.test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, firstStage(KINDS)));
-  await t.test("random programs", () =>
-    fc.assert(fc.property(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }),
-  );
+    test(name, () => inSecondStage(program));
+  test("plain limits", () => assertSame(PLAIN_LIMIT + KINDS, firstStage(KINDS)));
+  test("random programs", () =>
+    fc.assert(fc.property(randomProgram, inBothStages), { numRuns: sized(2_000, 50) }));
 });

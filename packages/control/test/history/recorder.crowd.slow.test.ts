@@ -88,9 +88,9 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
 
 test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const { timers, jump } = createClock(at("03:00"));
   const node = await startRecording(t, { store: redis.url }, timers);
-  t.onTestFinished(() => redis.stop());
   const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
   const { steps } = new ThroughRedis(
     { send, cluster: false, ordered: false },

@@ -9,8 +9,9 @@ import { Client, credentials } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { type TestContext, test } from "vitest";
+import { beforeAll, describe, test } from "vitest";
 import { createConfiguration } from "../../src/configuration.ts";
 import { runHere, start } from "../cli/support.ts";
 import { createHttpClient } from "../service-support.ts";
@@ -73,7 +74,7 @@ const CHECKS = {
   },
 };
 
-async function startTwo(context: TestContext) {
+async function startTwo(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const directory = temporaryFolder("admin");
@@ -109,11 +110,17 @@ async function startTwo(context: TestContext) {
 
 const skip = withoutRedis || process.platform !== "linux";
 
-test("two services share their data ports", { skip }, async (context) => {
-  const { directory, ports, write, serve, nodes } = await startTwo(context);
-  const [first, second] = nodes;
+describe("two services share their data ports", { skip }, () => {
+  const scope = suiteScope();
+  let services: Awaited<ReturnType<typeof startTwo>>;
+  beforeAll(async () => {
+    services = await startTwo(scope);
+  });
+
   for (const frontend of ["http", "grpc", "resp"] as const) {
-    await context.test(`both get calls through ${frontend}, and count them together`, async () => {
+    test(`both get calls through ${frontend}, and count them together`, async () => {
+      const { ports, nodes } = services;
+      const [first] = nodes;
       const before = await Promise.all(nodes.map((node) => node.decided()));
       for (let call = 0; call < 30; call += 1) await CHECKS[frontend](ports[frontend], frontend);
       const own = await Promise.all(
@@ -127,7 +134,9 @@ test("two services share their data ports", { skip }, async (context) => {
     });
   }
 
-  await context.test("each has its own name, folder and admin port", async () => {
+  test("each has its own name, folder and admin port", async () => {
+    const { directory, serve, nodes } = services;
+    const [first] = nodes;
     const own = nodes.map(({ port }) => String(port)).sort();
     await eventually(async () =>
       assert.deepEqual(
@@ -142,26 +151,22 @@ test("two services share their data ports", { skip }, async (context) => {
     assert.match((await serve(first.port).ended).stderr, /another program already listens there/);
   });
 
-  await context.test(
-    "neither a reload nor a change adds a policy that counts in one process",
-    async () => {
-      const own = { limits: bucket(1), coordination: "local" };
-      await assert.rejects(
-        first.call("PUT", "/policies/own", { definition: own }),
-        /400 reusePort/,
-      );
-      write({ own });
-      for (const node of nodes) {
-        await eventually(() =>
-          assert.match(node.stderr(), /file is not applied.*reusePort cannot/),
-        );
-        assert.equal((await node.policies()).length, 1);
-      }
-      write({});
-    },
-  );
+  test("neither a reload nor a change adds a policy that counts in one process", async () => {
+    const { write, nodes } = services;
+    const [first] = nodes;
+    const own = { limits: bucket(1), coordination: "local" };
+    await assert.rejects(first.call("PUT", "/policies/own", { definition: own }), /400 reusePort/);
+    write({ own });
+    for (const node of nodes) {
+      await eventually(() => assert.match(node.stderr(), /file is not applied.*reusePort cannot/));
+      assert.equal((await node.policies()).length, 1);
+    }
+    write({});
+  });
 
-  await context.test("a starting service gets no request before it has the blocks", async () => {
+  test("a starting service gets no request before it has the blocks", async () => {
+    const { ports, serve, nodes } = services;
+    const [first, second] = nodes;
     await eventually(() => first.override({ key: "bad", blocked: true }));
     second.child.kill("SIGTERM");
     await second.ended;

@@ -6,6 +6,7 @@ import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { runAtMost } from "tidegate-test-support/run-at-most";
 import { describe, type TestContext, test } from "vitest";
 import { type Configuration, createConfiguration } from "../../src/configuration.ts";
 import { startNode } from "../frontends/admin/support.ts";
@@ -17,13 +18,13 @@ const EVE = { policy: "api", key: "eve" };
 
 async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const { url, client } = redis;
+  const node = await startNode(t, { store: url, applications: true, policies: {}, ...settings });
   const closers: (() => unknown)[] = [];
   t.onTestFinished(async () => {
     await Promise.all(closers.map((close) => close()));
   });
-  const node = await startNode(t, { store: url, applications: true, policies: {}, ...settings });
-  t.onTestFinished(() => redis.stop());
   await eventually(async () => assert.ok(await node.service.storeAnswers()));
   const warnings = async () => {
     const { nodes, degraded } = await node.status();
@@ -71,7 +72,8 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   };
 }
 
-const together = { skip: withoutRedis, concurrency: 3 };
+const together = { skip: withoutRedis, concurrent: true };
+runAtMost(3);
 
 describe("published policies", together, () => {
   test("the newest version that runs is shown, also after a rollback", async (t) => {

@@ -28,7 +28,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
   });
 
   it("ignores X-Forwarded-For without trust proxy, and warns once", {
-    skip: adapter.hidesAddress,
+    skip: adapter.hidesAddress === true,
   }, async () => {
     const { limiter } = createSetup();
     const warnings: { code: string; message: string }[] = [];
@@ -44,7 +44,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
   });
 
   it("warns once about X-Forwarded-For from a proxy that is not in the list", {
-    skip: adapter.hidesAddress,
+    skip: adapter.hidesAddress === true,
   }, async () => {
     const codes: string[] = [];
     const onWarning = ({ code }: { code: string }) => codes.push(code);
@@ -69,7 +69,9 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.deepEqual(warnings, []);
   });
 
-  it("trusts only the proxies in a list of IP ranges", { skip: adapter.hidesAddress }, async () => {
+  it("trusts only the proxies in a list of IP ranges", {
+    skip: adapter.hidesAddress === true,
+  }, async () => {
     const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning() {} }];
     const server = await serve({ guards, trustProxy: ["127.0.0.1", "10.0.0.0/8", "2001:db8::7"] });
     for (const cdn of ["", ", 10.0.0.1", ", 2001:db8::7, ::ffff:10.0.0.1"])
@@ -91,7 +93,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     ["a user", 1, "", undefined, { policy: ["api", "login"], key: { login: byUser } }],
   ] as [string, number | false | string[], string, string?, object?][]) {
     it(`${proxy ? "warns once" : "does not warn"} if ${caller} is denied`, {
-      skip: adapter.hidesAddress,
+      skip: adapter.hidesAddress === true,
     }, async () => {
       const warnings: string[] = [];
       const onWarning = ({ message }: { message: string }) => warnings.push(message);
@@ -125,7 +127,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.match(String(error.message), /"unknown".*proxy.*key function/);
   });
 
-  it("warns once if every proxy is trusted", { skip: adapter.countsProxies }, async () => {
+  it("warns once if every proxy is trusted", { skip: adapter.countsProxies === true }, async () => {
     const { limiter } = createSetup();
     const warnings: { code: string; message: string }[] = [];
     const onWarning = (warning: { code: string; message: string }) => warnings.push(warning);

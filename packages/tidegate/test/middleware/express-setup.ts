@@ -9,7 +9,7 @@ import {
   memoryStore,
   tokenBucket,
 } from "tidegate";
-import { afterAll } from "vitest";
+import { onTestFinished } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
 import { listen } from "./adapter.ts";
 
@@ -28,6 +28,6 @@ export function createTestLimiter(): Limiter {
 /** Serves an application until the test is over, and returns its address. */
 export async function serve(application: express.Express): Promise<string> {
   const { url, close } = await listen(application);
-  afterAll(close);
+  onTestFinished(close);
   return url;
 }

@@ -10,7 +10,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { limitFetch } from "tidegate/fetch";
-import { type TestContext, test, vi } from "vitest";
+import { test, vi } from "vitest";
 import { systemTimer } from "../../src/runtime/system.ts";
 import {
   type Api,
@@ -28,7 +28,7 @@ const STEP_MS = 100;
 const MINUTE = { limit: 60, window: "1m" };
 
 /** Runs two processes with two callers each. */
-async function run(t: TestContext, api: Api, { rate = "1/s", permits = 5, second = 10 } = {}) {
+async function run(api: Api, { rate = "1/s", permits = 5, second = 10 } = {}) {
   vi.useFakeTimers({
     toFake: ["Date", "setTimeout", "clearTimeout"],
     now: Date.UTC(2026, 9, 21, 7, 28, second),
@@ -88,8 +88,8 @@ for (const [rate, servers] of [
   ["2/s", SERVERS],
 ] as const)
   for (const [name, createApi] of Object.entries(servers))
-    test(`trap 70: a policy of ${rate} uses 85 % of the quota, without a denial: ${name}`, async (t) => {
-      const { served, denied } = await run(t, createApi(), { rate });
+    test(`trap 70: a policy of ${rate} uses 85 % of the quota, without a denial: ${name}`, async () => {
+      const { served, denied } = await run(createApi(), { rate });
       assert.ok(served >= 0.85 * 240, `${served} calls`);
       assert.equal(denied, 0);
     });
@@ -98,24 +98,24 @@ for (const [name, createApi] of Object.entries({
   throttled: () => bucketApi("full"),
   "our tokenBucket": () => tidegateApi(tokenBucket({ capacity: 60, refill: "1/s" })),
 }))
-  test(`an empty bucket stops the calls for two units, not until it is full: ${name}`, async (t) => {
-    const { longestStopMs, denied } = await run(t, createApi(), { rate: "2/s" });
+  test(`an empty bucket stops the calls for two units, not until it is full: ${name}`, async () => {
+    const { longestStopMs, denied } = await run(createApi(), { rate: "2/s" });
     assert.ok(longestStopMs < 3_000, `${longestStopMs} ms`);
     assert.equal(denied, 0);
   });
 
 for (const second of [0, 35, 45, 50, 55, 59])
-  test(`httprate denies no call of a fast policy that starts at second ${second} of a window`, async (t) => {
-    const { served, denied } = await run(t, httprateApi(), { rate: "2/s", second });
+  test(`httprate denies no call of a fast policy that starts at second ${second} of a window`, async () => {
+    const { served, denied } = await run(httprateApi(), { rate: "2/s", second });
     assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
   });
 
-test("if the reset means the next unit, each process calls too early only twice", async (t) => {
-  const { served, denied } = await run(t, bucketApi("next unit", 10_000), { rate: "5/s" });
+test("if the reset means the next unit, each process calls too early only twice", async () => {
+  const { served, denied } = await run(bucketApi("next unit", 10_000), { rate: "5/s" });
   assert.ok(served >= 80 && denied <= 4, `${served} calls, ${denied} denials`);
 });
 
-test("bodies that still stream do not count as calls in flight", async (t) => {
+test("bodies that still stream do not count as calls in flight", async () => {
   const api = inSeconds();
   const stream = async () => {
     const body = new ReadableStream({
@@ -123,11 +123,11 @@ test("bodies that still stream do not count as calls in flight", async (t) => {
     });
     return new Response(body, await api());
   };
-  const { served, denied } = await run(t, stream, { permits: 30 });
+  const { served, denied } = await run(stream, { permits: 30 });
   assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
 });
 
-test("while the pace holds calls back, a unit is left for a call that no response has shown yet", async (t) => {
+test("while the pace holds calls back, a unit is left for a call that no response has shown yet", async () => {
   const api = inSeconds();
   const shared = async () => {
     const response = await api();
@@ -136,12 +136,12 @@ test("while the pace holds calls back, a unit is left for a call that no respons
     await new Promise<void>((resolve) => systemTimer.after(300, resolve));
     return response;
   };
-  const { served, denied } = await run(t, shared, { rate: "2/s" });
+  const { served, denied } = await run(shared, { rate: "2/s" });
   assert.ok(served >= 0.85 * 240 && denied === 0, `${served} calls, ${denied} denials`);
 });
 
-test("denials without a time back off across calls, up to half a minute", async (t) => {
-  const { denied, longestStopMs } = await run(t, () => respond(429));
+test("denials without a time back off across calls, up to half a minute", async () => {
+  const { denied, longestStopMs } = await run(() => respond(429));
   assert.ok(denied <= 20 && longestStopMs < 35_000, `${denied} denials, ${longestStopMs} ms`);
 });
 
@@ -172,7 +172,7 @@ for (const [name, status, fields, pauseMs] of [
   });
 
 /** Returns a function that makes one call, and returns the pause that its response causes. */
-function measurePauses(t: TestContext) {
+function measurePauses() {
   vi.useFakeTimers({ toFake: ["Date"], now: Date.UTC(2026, 9, 21) });
   const limiter = createLimiter({ policies: { api: { limits: [slidingLog(MINUTE)] } } });
   const key = { policy: "api", key: "us" } as const;
@@ -185,16 +185,16 @@ function measurePauses(t: TestContext) {
   };
 }
 
-test("the backoff starts anew after a quiet minute", async (t) => {
-  const pauseAfter = measurePauses(t);
+test("the backoff starts anew after a quiet minute", async () => {
+  const pauseAfter = measurePauses();
   for (const seconds of [1, 2, 4, 8, 16, 32, 32, 32])
     assert.equal(await pauseAfter({ status: 429 }), 1_000 * seconds);
   vi.advanceTimersByTime(61_000);
   assert.equal(await pauseAfter({ status: 429 }), 1_000);
 });
 
-test("the quota of a cache hit causes no pause, and that of a miss does", async (t) => {
-  const pauseAfter = measurePauses(t);
+test("the quota of a cache hit causes no pause, and that of a miss does", async () => {
+  const pauseAfter = measurePauses();
   for (const [name, hit, miss] of [
     ["Age", "1", "0"],
     ["X-Cache-Status", "STALE", "EXPIRED"],

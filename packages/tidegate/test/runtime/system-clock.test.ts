@@ -2,14 +2,19 @@
 
 import assert from "node:assert/strict";
 import os from "node:os";
+import { mock } from "node:test";
 import { eventually } from "tidegate-test-support/eventually";
-import { type TestContext, test, vi } from "vitest";
+import { afterEach, test, vi } from "vitest";
 import { createSystemClock } from "../../src/runtime/system-clock.ts";
 
 const START_MS = Date.UTC(2026, 0, 1);
 
+afterEach(() => {
+  vi.unstubAllGlobals();
+});
+
 /** Creates the clock of a machine that can sleep, and whose wall clock can be changed. */
-function createMachine(t: TestContext) {
+function createMachine() {
   let monotonicMs = 1_000;
   let wallMs = START_MS;
   let uptimeMs = 5_000;
@@ -38,8 +43,8 @@ function createMachine(t: TestContext) {
   };
 }
 
-test("runs on the monotonic clock, and follows the wall clock", (t) => {
-  const { clock, pass, stepWallClock, sleep, wallMs } = createMachine(t);
+test("runs on the monotonic clock, and follows the wall clock", () => {
+  const { clock, pass, stepWallClock, sleep, wallMs } = createMachine();
   assert.equal(wallMs(), 0);
   pass(0.25);
   assert.equal(wallMs(), 0.25, "in microseconds");
@@ -62,8 +67,8 @@ test("runs on the monotonic clock, and follows the wall clock", (t) => {
   assert.ok(Number.isInteger(clock.now()));
 });
 
-test("durations include the time that the machine sleeps, but no change of the wall clock", (t) => {
-  const { clock, pass, stepWallClock, sleep, passedMs } = createMachine(t);
+test("durations include the time that the machine sleeps, but no change of the wall clock", () => {
+  const { clock, pass, stepWallClock, sleep, passedMs } = createMachine();
   pass(0.25);
   assert.equal(passedMs(), 0.25, "in microseconds");
   for (const changeMs of [-3_600_000, 3_600_000, 11_000, -11_000]) {
@@ -99,23 +104,34 @@ for (const isCreatedFirst of [true, false]) {
   });
 }
 
+test("follows the fake timers of node:test", (t) => {
+  const clock = createSystemClock();
+  mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  t.onTestFinished(() => mock.timers.reset());
+  const startUs = clock.steady();
+
+  mock.timers.tick(3_600_000);
+  assert.equal(clock.now(), 1_000 * Date.now());
+  assert.equal(clock.steady() - startUs, 3_600_000_000);
+});
+
 for (const isCreatedFirst of [true, false]) {
-  test(`a host that wraps Date ${isCreatedFirst ? "after" : "before"} its creation leaves it steady`, (t) => {
-    const early = isCreatedFirst ? createMachine(t) : undefined;
-    t.mock.property(globalThis, "Date", new Proxy(Date, {}));
-    const { pass, stepWallClock, passedMs } = early ?? createMachine(t);
+  test(`a host that wraps Date ${isCreatedFirst ? "after" : "before"} its creation leaves it steady`, () => {
+    const early = isCreatedFirst ? createMachine() : undefined;
+    vi.stubGlobal("Date", new Proxy(Date, {}));
+    const { pass, stepWallClock, passedMs } = early ?? createMachine();
     stepWallClock(11_000);
     pass(1_500);
     assert.equal(passedMs(), 1_500);
   });
 }
 
-test("the clock follows a subclass of Date, as MockDate installs it", (t) => {
+test("the clock follows a subclass of Date, as MockDate installs it", () => {
   let nowMs = Date.now();
   class MockDate extends Date {
     static override now = () => nowMs;
   }
-  t.mock.property(globalThis, "Date", MockDate as DateConstructor);
+  vi.stubGlobal("Date", MockDate);
   const clock = createSystemClock();
   const before = clock.steady();
   nowMs += 60_000;

@@ -58,7 +58,7 @@ test("cancelled timers with long delays leave nothing behind", async () => {
 });
 
 test("ticks still end if the library was loaded under the fake timers of a test", async () => {
-  const fake = vi.spyOn(globalThis, "setImmediate").mockImplementation(() => undefined);
+  const fake = vi.spyOn(globalThis, "setImmediate").mockReturnValue(undefined as never);
   const { systemScheduler } = await import(
     `${import.meta.resolve("../../src/runtime/system.ts")}?again`
   );

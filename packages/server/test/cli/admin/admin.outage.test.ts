@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
-import { afterAll, type TestContext, test } from "vitest";
+import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
+import { beforeAll, describe, test } from "vitest";
 import { parse } from "yaml";
 import { createConfiguration } from "../../../src/configuration.ts";
 import { startWithFrontends } from "../../../src/service.ts";
@@ -12,9 +13,9 @@ import { bucket, startNode } from "../../frontends/admin/support.ts";
 import { createLogLines, PATIENT_POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
-async function startOutage(context: TestContext) {
+async function startOutage(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const { api, login } = PATIENT_POLICIES;
@@ -39,9 +40,15 @@ async function startOutage(context: TestContext) {
   return { redis, node, policies, url, run };
 }
 
-test("an outage", { skip: withoutRedis }, async (context) => {
-  const { redis, node, policies, url, run } = await startOutage(context);
-  await context.test("each command states the cause once at most, and in plain words", async () => {
+describe("an outage", { skip: withoutRedis }, () => {
+  const scope = suiteScope();
+  let outage: Awaited<ReturnType<typeof startOutage>>;
+  beforeAll(async () => {
+    outage = await startOutage(scope);
+  });
+
+  test("each command states the cause once at most, and in plain words", async () => {
+    const { node, run } = outage;
     for (const line of [
       "nodes",
       "top",
@@ -57,45 +64,45 @@ test("an outage", { skip: withoutRedis }, async (context) => {
     assert.doesNotMatch(JSON.stringify(node.log.lines), /gave no answer|next probe/);
   });
 
-  await context.test(
-    "the lines of a rejected block work in the file, also after a raised limit",
-    async () => {
-      for (const key of ['abuser: "#1"', "raised"]) {
-        const { stderr } = await runHere([
-          "block",
-          "api",
-          key,
-          "--for=1h",
-          "--reason=x",
-          "--url",
-          url,
-        ]);
-        assert.match(stderr, /Nothing was changed: Redis is unavailable\.\n *To block the key now/);
-        const { overrides } = parse(stderr.slice(stderr.indexOf("policies:"))).policies.api;
-        assert.equal((await node.check(key)).allowed, true);
-        const { ports } = TEST_CONFIGURATION;
-        const edited = { ...policies, api: { ...policies.api, overrides } };
-        const configuration = await createConfiguration({
-          ports,
-          store: redis.url,
-          policies: edited,
-        });
-        await node.service.reload({ configuration });
-        assert.equal((await node.check(key)).limitName, "blocked");
-      }
-    },
-  );
+  test("the lines of a rejected block work in the file, also after a raised limit", async () => {
+    const { redis, node, policies, url } = outage;
+    for (const key of ['abuser: "#1"', "raised"]) {
+      const { stderr } = await runHere([
+        "block",
+        "api",
+        key,
+        "--for=1h",
+        "--reason=x",
+        "--url",
+        url,
+      ]);
+      assert.match(stderr, /Nothing was changed: Redis is unavailable\.\n *To block the key now/);
+      const { overrides } = parse(stderr.slice(stderr.indexOf("policies:"))).policies.api;
+      assert.equal((await node.check(key)).allowed, true);
+      const { ports } = TEST_CONFIGURATION;
+      const edited = { ...policies, api: { ...policies.api, overrides } };
+      const configuration = await createConfiguration({
+        ports,
+        store: redis.url,
+        policies: edited,
+      });
+      await node.service.reload({ configuration });
+      assert.equal((await node.check(key)).limitName, "blocked");
+    }
+  });
 
-  await context.test("no edit of the file is proposed that a change would hide", async () => {
+  test("no edit of the file is proposed that a change would hide", async () => {
+    const { run } = outage;
     assert.match(await run("override set api other --unlimited --reason x"), /unlimited: true/);
     assert.match(await run("block api raised --reason x"), /Remove the key's other entry/);
     assert.doesNotMatch(await run("override set api raised --unlimited --reason x"), /file/);
     assert.match(await run("policy set api --no-shadow --reason x"), /edit policies.api in/);
   });
 
-  await context.test("afterwards, a new override replaces the block of the file", async (inner) => {
+  test("afterwards, a new override replaces the block of the file", async (context) => {
+    const { redis, node } = outage;
     const again = await startRedis({ port: redis.port });
-    inner.onTestFinished(() => again.stop());
+    context.onTestFinished(() => again.stop());
     await eventually(async () => {
       const { revision } = await node.overrides();
       await node.override({ key: "raised", unlimited: true, revision });

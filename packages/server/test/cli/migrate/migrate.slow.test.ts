@@ -21,12 +21,12 @@ import { nameTwins } from "tidegate-test-support/name-twins";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { afterAll, describe, type TestContext, test } from "vitest";
+import { beforeAll, describe, type TestContext, test } from "vitest";
 import { Database, setMeta } from "../../../src/node/database/database.ts";
 import { POLICIES } from "../../config/support.ts";
 import { runHere } from "../support.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 const DAY_MS = 86_400_000;
 const credits = fixedWindow({ name: "credits", limit: 100_000, window: "36500d" });
@@ -99,8 +99,8 @@ async function usageOf(limiter: Limiter, request: { policy: string; key: string 
 describe("tidegate migrate", { skip: withoutRedis }, () => {
   test("hybrid policies get their counts, and a warning about earlier blocks", async (t) => {
     const redis = await startRedis();
-    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url, "hybrid");
     t.onTestFinished(() => redis.stop());
+    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url, "hybrid");
     clock.agoMs = 0;
     await spend(inFiles, "ada", 7);
     // Memory counts this window as a log.
@@ -126,8 +126,8 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
   ] as const) {
     test(`adds the counts of all algorithms to ${name}, once`, options, async (t) => {
       const redis = await start();
-      const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
       t.onTestFinished(() => redis.stop());
+      const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
       const keys = ["both", "only in {files} é%", "long".repeat(100)];
       const chosen = { policy: "credits", key: "both", limits: [log] };
       const blocked = ["eve", "mallory"].map((key) => ({ policy: "credits", key }));
@@ -162,8 +162,8 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
 
   test("adds only the new units after a return to the files, and ignores an older copy", async (t) => {
     const redis = await startRedis();
-    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     t.onTestFinished(() => redis.stop());
+    const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     for (const [units, agoMs] of [
       [20, 7 * DAY_MS],
       [7, 1_000],
@@ -184,8 +184,8 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
 
   test("adds up two folders with equal counts", async (t) => {
     const redis = await startRedis();
-    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     t.onTestFinished(() => redis.stop());
+    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     const request = { policy: "credits", key: "ada" };
     await inFiles.check({ ...request, cost: 40 });
     for (const port of [8080, 9090]) await save(port);
@@ -195,8 +195,8 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
 
   test("counts each unit once after an interruption, beside requests and a second command", async (t) => {
     const redis = await startRedis();
-    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     t.onTestFinished(() => redis.stop());
+    const { inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
     const requests = Array.from({ length: 200 }, (_, key) => ({
       policy: "credits",
       key: `${key}`,

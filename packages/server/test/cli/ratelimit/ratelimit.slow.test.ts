@@ -7,7 +7,8 @@ import { credentials } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
-import { test } from "vitest";
+import { suiteScope } from "tidegate-test-support/suite-scope";
+import { beforeAll, describe, test } from "vitest";
 import { MAX_DETAILED } from "../../../src/cli/ratelimit/rule-metrics.ts";
 import { descriptor, requestOf, shouldRateLimit } from "../../frontends/envoy/support.ts";
 import { createGrpcClient } from "../../service-support.ts";
@@ -30,15 +31,26 @@ descriptors:
 const fixture = (name: string) =>
   fileURLToPath(new URL(`../../../../../test/fixtures/tls/${name}.pem`, import.meta.url));
 
-test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", async (t) => {
-  const service = await startRatelimit(t, RULES, { RESPONSE_DYNAMIC_METADATA: "true" });
-  const { post, counts, addresses } = service;
+type Service = Awaited<ReturnType<typeof startRatelimit>>;
+
+describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit", () => {
+  const scope = suiteScope();
+  let service: Service;
+  beforeAll(async () => {
+    service = await startRatelimit(scope, RULES, { RESPONSE_DYNAMIC_METADATA: "true" });
+  });
+
+  const post = (body: object) => service.post(body);
   const send = async (...descriptors: (string | object)[]) =>
     (await post(requestOf(...descriptors))).status;
-  assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
-  assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
 
-  await t.test("/json reads and writes the JSON of protobuf", async () => {
+  test("it listens on the same hosts, and accepts the variables", () => {
+    const { addresses } = service;
+    assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
+    assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
+  });
+
+  test("/json reads and writes the JSON of protobuf", async () => {
     const descriptors = [descriptor("user=ann", { hits_addend: "4", limit: null })];
     const response = await post({ domain: "edge", descriptors });
     const text = (await response.text()).replace(/"\d+s"/, '"9s"');
@@ -53,7 +65,7 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
       assert.equal((await post(body)).status, 400);
   });
 
-  await t.test("the counters have the labels of the default mapper", async () => {
+  test("the counters have the labels of the default mapper", async () => {
     for (const one of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
       for (const _ of [1, 2]) await send(one);
     await send(descriptor("org=é:1", { limit: { requests_per_unit: 9, unit: "YEAR" } }));
@@ -67,10 +79,10 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
       ...of('key1="plan_pro",key2="path_/a*"', { ...twice, shadow_mode: 1 }),
       ...of('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
     ];
-    assert.deepEqual(await counts(), Object.fromEntries(expected));
+    assert.deepEqual(await service.counts(), Object.fromEntries(expected));
   });
 
-  await t.test("the metadata of the quotas that are left is merged", async () => {
+  test("the metadata of the quotas that are left is merged", async () => {
     const next = async () => {
       const response = await post(requestOf("model=a", "model=b"));
       return JSON.parse(await response.text()).dynamicMetadata.metadata?.to;
@@ -81,7 +93,7 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
     assert.equal(await next(), undefined);
   });
 
-  await t.test("a stranger cannot lift a limit, and the admin port needs no token", async () => {
+  test("a stranger cannot lift a limit, and the admin port needs no token", async () => {
     await post(requestOf(descriptor("user=ann", { is_negative_hits: true })));
     const refund = await fetch(`${service.url("http")}/v1/refund`, {
       method: "POST",
@@ -92,35 +104,42 @@ test("/json, health, metrics and metadata are those of envoyproxy/ratelimit", as
     assert.equal((await fetch(`${service.url("admin")}/admin/v1/policies`)).status, 200);
   });
 
-  service.child.kill("SIGTERM");
-  assert.equal((await service.ended).code, 0);
+  test("SIGTERM ends it with exit code 0", async () => {
+    service.child.kill("SIGTERM");
+    assert.equal((await service.ended).code, 0);
+  });
 });
 
-test("series have a bound, gRPC health has its name, and files are followed", async (t) => {
-  const service = await startRatelimit(t, RULES, {}, [
-    "/bin/ratelimit",
-    "-config=a",
-    "--help",
-    "b",
-  ]);
-  const { post, counts, addresses } = service;
-  const send = async (entries: string) => (await post(requestOf(entries))).status;
-  const grpc = createGrpcClient(addresses.grpc.port);
-  t.onTestFinished(() => grpc.close());
+describe("series have a bound, gRPC health has its name, and files are followed", () => {
+  const scope = suiteScope();
+  let service: Service;
+  let grpc: ReturnType<typeof createGrpcClient>;
+  beforeAll(async () => {
+    service = await startRatelimit(scope, RULES, {}, [
+      "/bin/ratelimit",
+      "-config=a",
+      "--help",
+      "b",
+    ]);
+    grpc = createGrpcClient(service.addresses.grpc.port);
+    scope.onTestFinished(() => grpc.close());
+  });
 
-  await t.test("callers' values make a bounded number of series", async () => {
+  const send = async (entries: string) => (await service.post(requestOf(entries))).status;
+
+  test("callers' values make a bounded number of series", async () => {
     for (let start = 0; start < MAX_DETAILED + 200; start += 200) {
       const many = Array.from({ length: 200 }, (_, index) => `ip=${start + index}`);
       await shouldRateLimit(grpc.channel, requestOf(...many));
     }
     await send("user=bot");
-    const all = await counts();
+    const all = await service.counts();
     assert.ok(Object.keys(all).filter((name) => /^total.*"ip_/.test(name)).length <= MAX_DETAILED);
     assert.ok(all['total_hits{domain="edge",key1="ip"}']! >= 200);
     assert.equal(all['over_limit{domain="edge",key1="user_bot"}'], 1);
   });
 
-  await t.test("gRPC health has the name ratelimit", async () => {
+  test("gRPC health has the name ratelimit", async () => {
     const same = (bytes: Buffer) => bytes;
     const name = Buffer.from("\n\tratelimit");
     const status = await new Promise((resolve) =>
@@ -131,17 +150,17 @@ test("series have a bound, gRPC health has its name, and files are followed", as
     assert.deepEqual(status, Buffer.from([8, 1]));
   });
 
-  await t.test("/bin/ratelimit ignores its arguments, and says so", () => {
+  test("/bin/ratelimit ignores its arguments, and says so", () => {
     assert.match(service.stderr(), /the arguments are ignored/);
   });
 
-  await t.test("a denied cost of 0 is one hit over the limit", async () => {
+  test("a denied cost of 0 is one hit over the limit", async () => {
     for (const hitsAddend of [0, 5, 0, 0])
-      await post(requestOf(descriptor("user=ann", { hitsAddend })));
-    assert.equal((await counts())['over_limit{domain="edge",key1="user"}'], 2);
+      await service.post(requestOf(descriptor("user=ann", { hitsAddend })));
+    assert.equal((await service.counts())['over_limit{domain="edge",key1="user"}'], 2);
   });
 
-  await t.test("a changed file applies", async () => {
+  test("a changed file applies", async () => {
     assert.equal(await send("ip=0"), 429);
     writeFileSync(service.file, RULES.replace(limit(1), limit(50)));
     await eventually(async () => assert.equal(await send("ip=0"), 200));

@@ -256,6 +256,7 @@ for (const hasRedis of [false, true])
   }, async (t) => {
     t.onTestFinished(extendTimeouts());
     const redis = hasRedis ? await startRedis() : undefined;
+    t.onTestFinished(() => redis?.stop());
     const settings = (change = {}) => ({
       store: redis?.url ?? "memory",
       policies: {
@@ -267,7 +268,6 @@ for (const hasRedis of [false, true])
       },
     });
     const node = await setUp(t, settings());
-    t.onTestFinished(() => redis?.stop());
     await node.override({ key: "ada", limits: slow(50) });
     await node.batch({ set: [{ key: "vip-*", limits: slow(60) }] });
     let used = 0;

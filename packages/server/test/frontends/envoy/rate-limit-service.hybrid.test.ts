@@ -12,6 +12,7 @@ test("with hybrid, a request with several descriptors is decided on credit", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
+  context.onTestFinished(() => redis.stop());
   const yaml = `
 store: ${redis.url}
 coordination: hybrid
@@ -19,7 +20,6 @@ policies: { users: ${POLICY}, teams: ${POLICY} }
 envoy: { domains: { edge: { descriptors: [{ key: user, policy: users }, { key: team, policy: teams }] } } }
 `;
   const { ask, service } = await serveFiles(context, { "tidegate.yaml": yaml });
-  context.onTestFinished(() => redis.stop());
   const admin = createHttpClient(service.addresses.admin.port);
   await eventually(async () => {
     assert.match(await ask("user=ann", "team=a"), /^OK \d+, OK \d+$/);

@@ -97,13 +97,13 @@ for (const [name, settings] of Object.entries(SHARED)) {
   test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
     context.onTestFinished(extendTimeouts());
     const redis = settings.includes("REDIS") ? await startRedis() : undefined;
+    context.onTestFinished(() => redis?.stop());
     const failure = settings.includes("store") ? ", timeout: 1s, onStoreFailure: local" : "";
     const yaml = `
 policies: { user: { ${limits(10_000)}${failure} } }
 envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
 ${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
     const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
-    context.onTestFinished(() => redis?.stop());
     for (let user = 0; user < 20; user += 1) {
       await ask(costing(`user=${user}`, 9_000));
       await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);

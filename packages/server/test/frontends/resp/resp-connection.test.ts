@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts } from "tidegate-test-support/patient";
-import { afterAll, test } from "vitest";
+import { beforeAll, test } from "vitest";
 import {
   createManualStore,
   createManualTimers,
@@ -12,7 +12,7 @@ import {
 } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 test("replies keep their order, and another command waits for those before it", async (context) => {
   const store = createManualStore();

@@ -9,12 +9,12 @@ import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { afterAll, type TestContext, test } from "vitest";
+import { beforeAll, type TestContext, test } from "vitest";
 import { COUNTS_FILE } from "../../../src/stores/sql/sqlite-files.ts";
 
 const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
 const request = { policy: "api", key: "k" } as const;
-afterAll(extendTimeouts());
+beforeAll(extendTimeouts);
 
 function open(context: TestContext, directory = temporaryFolder("sqlite")) {
   const warnings: string[] = [];
@@ -97,7 +97,6 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
 
   test(`the ${name} is deleted, and a new process comes first: both count together`, {
     tags: "long",
-    skip: skip,
   }, async (context) => {
     const { take, directory, file } = open(context);
     await take(80);

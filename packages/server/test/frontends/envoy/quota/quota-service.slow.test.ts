@@ -127,6 +127,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   }, async (context) => {
     const redis =
       kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
+    context.onTestFinished(() => redis?.stop());
     const envoys = [];
     for (const peers of await gossipOf(2)) {
       const shared = redis ? { store: redis.url } : peers;
@@ -134,7 +135,6 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       await service.ready();
       envoys.push(connect(context, service));
     }
-    context.onTestFinished(() => redis?.stop());
     await envoys[0]!.gets("ann", "100, 100/s");
     await allGet(envoys, "ann", "50, 50/s");
     await envoys[1]!.gets("bob", "100, 100/s");
@@ -189,6 +189,7 @@ for (const [option, ...expected] of [
     skip: withoutRedis,
   }, async (context) => {
     const redis = await startRedis();
+    context.onTestFinished(() => redis.stop());
     for (const [index, region] of ["eu", "us"].entries()) {
       const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
       const { service } = await startTestService(context, {
@@ -199,7 +200,6 @@ for (const [option, ...expected] of [
       envoy.report({ name: "api", user: "ann" });
       await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
     }
-    context.onTestFinished(() => redis.stop());
   });
 }
 
@@ -353,11 +353,11 @@ test("a hybrid policy has quotas, and an override blocks its key", {
   skip: withoutRedis,
 }, async (context) => {
   const redis = await startRedis();
+  context.onTestFinished(() => redis.stop());
   const node = await startNode(
     context,
     await configure(undefined, { store: redis.url, coordination: "hybrid" }),
   );
-  context.onTestFinished(() => redis.stop());
   const envoy = connect(context, node.service);
   await envoy.gets("ann", "100, 100/s");
   await node.override({ key: "ann", blocked: true });
