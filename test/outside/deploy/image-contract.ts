@@ -38,7 +38,7 @@ const EXPECTED = [
   /^usr\/share\/doc\/[^/]+\/copyright$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
-  /^opt\/tidegate\/packages\/server\/dist\/LICENSES\.txt$/,
+  /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
   /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/packages\/server\/dashboard\/[^/]*\.(js|css)$/,

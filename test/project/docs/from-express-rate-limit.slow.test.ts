@@ -93,7 +93,7 @@ test("the two middlewares of the page answer as with their own stores, although 
 });
 
 test("with the drop-in store, a window starts with the first request of a client", async (t) => {
-  const pass = fakeDate(t);
+  const pass = fakeDate();
   const store = expressRateLimitStore({
     store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }),
   });
@@ -106,7 +106,7 @@ test("with the drop-in store, a window starts with the first request of a client
 });
 
 row("`windowMs`, `limit`", async (t) => {
-  const pass = fakeDate(t);
+  const pass = fakeDate();
   const limiter = limiterOf([slidingWindow({ limit: 2, window: "1m" })]);
   const gets = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
   assert.deepEqual(await statusesOf(gets, [200, 200, 200]), Array(3).fill([200, 200, 429]));
@@ -120,14 +120,14 @@ row("`windowMs`, `limit`", async (t) => {
 });
 
 row("`limit` as a function", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const limit = (req: Request) => (req.ip === "192.0.2.9" ? 1 : 2);
   const gets = await serveBoth(t, { limit }, { limits: (req) => [{ ...two, limit: limit(req) }] });
   await assertBoth(gets, [[200, "192.0.2.9"], [200, "192.0.2.9"], 200, 200], [200, 429, 200, 200]);
 });
 
 row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const keyGenerator = (req: Request) => `${req.path} ${ipKeyGenerator(req.ip!)}`;
   const gets = await serveBoth(
     t,
@@ -138,7 +138,7 @@ row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
 });
 
 row("`ipv6Subnet`, 56 by default", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const requests = ["1", "2", "3", "100"].map((net): [number, string] => [
     200,
     `2001:db8:0:${net}::1`,
@@ -148,7 +148,7 @@ row("`ipv6Subnet`, 56 by default", async (t) => {
 });
 
 row("`skip`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const skip = (req: Request) => req.path === "/201";
   await assertBoth(
     await serveBoth(t, { skip }, { skip }),
@@ -168,7 +168,7 @@ async function abort(get: Get): Promise<void> {
 }
 
 row("`skipFailedRequests`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const refundWhen = (_req: Request, res: Response) =>
     !res.writableFinished || res.statusCode >= 400;
   const gets = await serveBoth(t, { skipFailedRequests: true }, { refundWhen });
@@ -177,7 +177,7 @@ row("`skipFailedRequests`", async (t) => {
 });
 
 row("`skipSuccessfulRequests`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const refundWhen = (_req: Request, res: Response) => res.writableFinished && res.statusCode < 400;
   const gets = await serveBoth(t, { skipSuccessfulRequests: true }, { refundWhen });
   await inTurn(gets, abort);
@@ -185,7 +185,7 @@ row("`skipSuccessfulRequests`", async (t) => {
 });
 
 row("`handler`, `message`, `statusCode`", async (t) => {
-  fakeDate(t);
+  fakeDate();
   const onDenied = (_req: Request, res: Response) => res.status(503).send("later");
   const custom = await serveBoth(t, { statusCode: 503, message: "later" }, { onDenied });
   const answers = await inTurn([...custom, ...(await serveBoth(t))], async (get) => {
@@ -197,7 +197,7 @@ row("`handler`, `message`, `statusCode`", async (t) => {
 
 row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
   // Here, the windows of both begin at once.
-  fakeDate(t)(57_000);
+  fakeDate()(57_000);
   const limiter = limiterOf([{ ...two, name: "basic" }]);
   const gets = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
   const [old, own] = await inTurn(gets, async (get) => {
@@ -212,7 +212,7 @@ row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
 });
 
 row('`standardHeaders: true`, `"draft-7"`', async (t) => {
-  fakeDate(t)(57_000);
+  fakeDate()(57_000);
   for (const [standardHeaders, headers] of [
     [true, "draft-6"],
     ["draft-7", "draft-7"],
@@ -227,7 +227,7 @@ row('`standardHeaders: true`, `"draft-7"`', async (t) => {
 });
 
 row("`legacyHeaders`, on by default", async (t) => {
-  fakeDate(t)(57_000);
+  fakeDate()(57_000);
   const gets = [
     ...(await serveBoth(t, {}, { legacyHeaders: "unix-time" })),
     (await serveBoth(t, {}, { legacyHeaders: true }))[1],
@@ -245,11 +245,11 @@ row("`store`", async (t) => {
   // This row needs Redis, and only TIDEGATE_TEST_WITHOUT_REDIS=1 leaves that out. row() has no option `skip`.
   if (withoutRedis) return t.skip(withoutRedis);
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const limits = [{ ...two, window: "36500d" }];
   const gets = await inTurn([0, 1], () =>
     serve(t, rateLimit({ limiter: sharedLimiterOf(t, redis.url, { limits }), policy: "api" })),
   );
-  t.onTestFinished(() => redis.stop());
   assert.deepEqual((await statusesOf(gets, [200, 200])).flat(), [200, 200, 429, 429]);
 });
 
@@ -282,7 +282,7 @@ row("`validate`", async (t) => {
 });
 
 row(["`resetKey(key)`, `getKey(key)`", "`req.rateLimit.used`, `.resetTime`"], async (t) => {
-  fakeDate(t)(57_000);
+  fakeDate()(57_000);
   const [old, limiter] = [theirs(TWO), limiterOf([two])];
   const gets = [await serve(t, old), await serve(t, rateLimit({ limiter, policy: "api" }))];
   const [info, own] = await inTurn(gets, async (get) => JSON.parse(await (await get()).text()));

@@ -45,8 +45,8 @@ async function lefts(old: flexible.RateLimiterMemory, limiter: Limiter) {
   return [(await old.get("ada"))?.remainingPoints, remaining];
 }
 
-row(["`points: 5, duration: 60`", "`consume(key, 2)`"], async (t) => {
-  const pass = fakeDate(t);
+row(["`points: 5, duration: 60`", "`consume(key, 2)`"], async () => {
+  const pass = fakeDate();
   const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
   assert.equal(await both(old, limiter, 5), "yes yes");
   pass(59_999);
@@ -55,8 +55,8 @@ row(["`points: 5, duration: 60`", "`consume(key, 2)`"], async (t) => {
   assert.equal(await both(old, limiter, 2), "yes yes");
 });
 
-row("a window that starts with the first request of a key", async (t) => {
-  const pass = fakeDate(t);
+row("a window that starts with the first request of a key", async () => {
+  const pass = fakeDate();
   const limiter = limiterOf([fixedWindow({ limit: 5, window: "60s", start: "first-request" })]);
   const old = new RateLimiterMemory(FIVE);
   await both(old, limiter, 5);
@@ -75,8 +75,8 @@ row("`keyPrefix`", async () => {
   }
 });
 
-row("`blockDuration: 900`", async (t) => {
-  const pass = fakeDate(t);
+row("`blockDuration: 900`", async () => {
+  const pass = fakeDate();
   const old = new RateLimiterMemory({ ...FIVE, blockDuration: 900 });
   const limiter = limiterOf([five], { blockFor: "15m" });
   const answers = await inTurn([0, 0, 899_999, 1], (ms) => {
@@ -86,8 +86,8 @@ row("`blockDuration: 900`", async (t) => {
   assert.deepEqual(answers, ["yes yes", "no no", "no no", "yes yes"]);
 });
 
-row("`RateLimiterQueue`", async (t) => {
-  const pass = fakeTime(t);
+row("`RateLimiterQueue`", async () => {
+  const pass = fakeTime();
   const queue = new flexible.RateLimiterQueue(new RateLimiterMemory({ points: 2, duration: 1 }));
   const limiter = limiterOf([slidingLog({ limit: 2, window: "1s" })]);
   const starts = [() => queue.removeTokens(1), () => limiter.schedule(ADA, () => {})].map((wait) =>
@@ -97,8 +97,8 @@ row("`RateLimiterQueue`", async (t) => {
   assert.deepEqual(await Promise.all(starts), Array(2).fill([0, 0, 1_000, 1_000, 2_000]));
 });
 
-row("`execEvenly`", async (t) => {
-  const pass = fakeTime(t);
+row("`execEvenly`", async () => {
+  const pass = fakeTime();
   const old = new RateLimiterMemory({ points: 5, duration: 1, execEvenly: true });
   const limiter = limiterOf([leakyBucket({ rate: "5/s", queue: 4 })]);
   const consume = () => old.consume("ada").then(Boolean, () => false);
@@ -113,8 +113,8 @@ row("`execEvenly`", async (t) => {
   ]);
 });
 
-row("`BurstyRateLimiter`", async (t) => {
-  const pass = fakeDate(t);
+row("`BurstyRateLimiter`", async () => {
+  const pass = fakeDate();
   const old = new flexible.BurstyRateLimiter(
     new RateLimiterMemory({ points: 2, duration: 1 }),
     new RateLimiterMemory({ points: 5, duration: 10 }),
@@ -129,8 +129,8 @@ row("`BurstyRateLimiter`", async (t) => {
   assert.deepEqual(await answers(1), ["yes no"], "only unused units refill a bucket");
 });
 
-row("`RateLimiterUnion`", async (t) => {
-  const pass = fakeDate(t);
+row("`RateLimiterUnion`", async () => {
+  const pass = fakeDate();
   const old = new flexible.RateLimiterUnion(
     new RateLimiterMemory({ keyPrefix: "second", points: 1, duration: 1 }),
     new RateLimiterMemory({ keyPrefix: "minute", points: 2, duration: 60 }),
@@ -177,8 +177,8 @@ row(["`get(key)`", "`reward(key, 2)`", "`penalty(key, 2)`", "`delete(key)`"], as
   assert.equal(await both(old, limiter, 5), "yes yes");
 });
 
-row("`block(key, seconds)`", async (t) => {
-  const pass = fakeDate(t);
+row("`block(key, seconds)`", async () => {
+  const pass = fakeDate();
   const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
   await both(old, limiter, 4);
   await Promise.all([old.block("ada", 10), limiter.block(ADA, "10s")]);
@@ -189,8 +189,8 @@ row("`block(key, seconds)`", async (t) => {
   assert.deepEqual(await lefts(old, limiter), [4, 0], "only there, a block ends the count");
 });
 
-row(["`remainingPoints`, `consumedPoints`", "`msBeforeNext`"], async (t) => {
-  const pass = fakeDate(t);
+row(["`remainingPoints`, `consumedPoints`", "`msBeforeNext`"], async () => {
+  const pass = fakeDate();
   const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
   const first = await old.consume("ada", 3);
   const { limit, remaining, resetAfterMs } = await limiter.check({ ...ADA, cost: 3 });
@@ -210,10 +210,10 @@ row(["`RateLimiterRedis({ storeClient })`", "`inMemoryBlockOnConsumed`"], async 
   // This row needs Redis, and only TIDEGATE_TEST_WITHOUT_REDIS=1 leaves that out. row() has no option `skip`.
   if (withoutRedis) return t.skip(withoutRedis);
   const redis = await startRedis();
+  t.onTestFinished(() => redis.stop());
   const options = { ...FIVE, storeClient: redis.client, inMemoryBlockOnConsumed: 6 };
   const olds = [0, 1].map(() => new RateLimiterRedis(options));
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits: [five] }));
-  t.onTestFinished(() => redis.stop());
   const answers = await inTurn([0, 1], (node) => both(olds[node]!, limiters[node]!, 3));
   assert.deepEqual(answers, ["yes yes", "no no"]);
   process.kill(redis.pid, "SIGKILL");
