@@ -1,5 +1,5 @@
-// Folders for tests. They are removed when the process ends, not in a test's hook: hooks run in the order in which they
-// were added, so the folder would go before the server that was started in it, and that still writes there.
+// Folders for tests. They are removed when the process ends, not in a test's hook, because a server that was started
+// in one may write there until a later hook stops it.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

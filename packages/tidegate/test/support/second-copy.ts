@@ -1,6 +1,6 @@
 // A second copy of the library, as a bundler makes one.
 
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
@@ -8,6 +8,12 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 const folder = temporaryFolder("copy");
 cpSync(new URL("../../src", import.meta.url), folder, { recursive: true });
 writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
+// The sources import the hash function, which the build inlines.
+symlinkSync(
+  new URL("../../../../node_modules", import.meta.url),
+  join(folder, "node_modules"),
+  "junction",
+);
 
 /** @param file its path in src/. */
 export function importCopy(file: string) {
