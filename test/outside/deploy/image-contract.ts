@@ -41,8 +41,6 @@ const EXPECTED = [
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
   /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
-  /^opt\/tidegate\/packages\/server\/dashboard\/[^/]*\.(js|css)$/,
-  /^opt\/tidegate\/node_modules\/uplot\/.*\.css$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.(example\.yaml|schema\.json)|(admin-)?openapi\.json)$/,
   /^opt\/tidegate\/node_modules\/tidegate$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
