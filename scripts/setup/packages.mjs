@@ -21,6 +21,15 @@ const UNFINISHED = "unfinished";
 const MUTEX = join(MODULES, ".installing");
 const POLL_MS = 200;
 
+const INSTALL = [
+  "install",
+  "--no-save",
+  // Under `npm pack --dry-run`, the install would inherit that option.
+  "--dry-run=false",
+  // On Node 20, npm would warn about the engine of each workspace, although they all run on the pinned Node.
+  "--loglevel=error",
+];
+
 /** The options of npm for each scope. The frameworks are optional peers of the library, and the service needs none. */
 const SCOPES = {
   service: ["--omit=dev", "--omit=peer", "--omit=optional"],
@@ -63,8 +72,7 @@ function install(wanted) {
 
   console.error(`Installing ${scope === "all" ? "all packages" : "the service"} with npm ...`);
   writeFileSync(STAMP, UNFINISHED);
-  // Under `npm pack --dry-run`, the install would inherit that option.
-  const { status, error } = runNpm(["install", "--no-save", "--dry-run=false", ...SCOPES[scope]]);
+  const { status, error } = runNpm([...INSTALL, ...SCOPES[scope]]);
   if (status === 0) {
     writeFileSync(STAMP, stampOf(scope));
     return true;
