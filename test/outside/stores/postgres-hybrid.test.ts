@@ -61,7 +61,8 @@ test("on a shared key, hybrid needs less than a fifth of the transactions of cen
     await Promise.all(nodes.map((node) => node.close()));
     transactions[coordination] = transact.mock.calls.length;
     context.annotate(
-      `${coordination}: ${CHECKS} checks, ${transact.mock.calls.length} transactions, ${countOnCredit(decisions)} on credit`,
+      `${coordination}: ${CHECKS} checks, ${transactions[coordination]} transactions, ` +
+        `${countOnCredit(decisions)} on credit`,
     );
   }
   assert.ok(transactions.hybrid < transactions.central / 5, JSON.stringify(transactions));

@@ -14,7 +14,7 @@ import {
 import { storeContract } from "../../behaviour/integration/store-contract.ts";
 import { installForSuite } from "./install.ts";
 
-/** Returns clients of these kinds. They call `load` only when a test opens one, because their package is installed late. */
+/** Returns clients of these kinds. Their package is installed late, so `load` runs only when a test opens one. */
 function lateClients<Kind extends string>(
   kinds: readonly Kind[],
   load: () => Record<NoInfer<Kind>, OpenClient>,
