@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { adaptClient } from "../../packages/tidegate/src/stores/redis/client.ts";
-import { InRedis } from "../../packages/tidegate/src/stores/redis/in-redis.ts";
-import { createKeyNames } from "../../packages/tidegate/src/stores/redis/key.ts";
+import { adaptClient } from "../../packages/tidegate/src/stores/redis/clients/choose-adapter.ts";
+import { createKeyNames } from "../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { InRedis } from "../../packages/tidegate/src/stores/redis/redis-store.ts";
 import { SCRIPT, type Script } from "../../packages/tidegate/src/stores/redis/script.ts";
 import type { RedisServer } from "./redis-server.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { manualClock } from "tidegate";
 import { test, vi } from "vitest";
-import { Timeout } from "../../packages/tidegate/src/coordination/central/timeout.ts";
+import { Timeout } from "../../packages/tidegate/src/coordination/central/queue/timeout.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { extendTimeouts } from "./patient.ts";
 

@@ -12,7 +12,7 @@ export interface Layer {
 /** The layers below the ports. */
 const CORE = ["errors.ts", "platform/", "options/", "algorithms/", "policy/", "decisions/"];
 const DOWN = [...CORE, "ports/"];
-const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/", "calls/permit-wait.ts"];
+const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/", "calls/waiting/permit-wait.ts"];
 
 /** Only the files of a framework may import its packages. */
 function framework(name: string, packages: readonly string[]): Layer {

@@ -8,7 +8,7 @@ import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import type { StoreContext } from "./ports/store.ts";
 import { microtaskScheduler } from "./runtime/system.ts";
 import { type ObjectStorage, TidegateCounts } from "./stores/cloudflare/counts-object.ts";
-import { InObjects } from "./stores/cloudflare/in-objects.ts";
+import { InObjects } from "./stores/cloudflare/durable-objects.ts";
 
 export { type ObjectStorage, TidegateCounts };
 

@@ -7,7 +7,7 @@ import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
-import { InPostgres } from "./stores/sql/in-postgres.ts";
+import { InPostgres } from "./stores/sql/postgres-database.ts";
 import { PostgresTable } from "./stores/sql/postgres-statements.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
 

@@ -12,28 +12,32 @@ import type { SharedStoreOptions, StoreLink } from "./ports/shared-store.ts";
 import { outsideRequest } from "./runtime/outside-request.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
-import { adaptSend, type RedisSend } from "./stores/redis/any-client.ts";
-import { adaptClient, keyPrefixOf, type RedisClient } from "./stores/redis/client.ts";
-import { InRedis } from "./stores/redis/in-redis.ts";
-import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/key.ts";
-import { OwnConnection } from "./stores/redis/own-connection.ts";
+import { adaptSend, type RedisSend } from "./stores/redis/clients/any-client.ts";
+import {
+  adaptClient,
+  keyPrefixOf,
+  type RedisClient,
+} from "./stores/redis/clients/choose-adapter.ts";
+import { adaptUpstash, isUpstash, type UpstashLike } from "./stores/redis/clients/upstash.ts";
+import { OwnConnection } from "./stores/redis/connection/own-connection.ts";
+import type { RedisTls } from "./stores/redis/connection/redis-tls.ts";
+import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/protocol/key.ts";
 import { type RedisCommands, sendOutsideRequests } from "./stores/redis/redis-commands.ts";
-import type { RedisTls } from "./stores/redis/redis-tls.ts";
+import { InRedis } from "./stores/redis/redis-store.ts";
 import { ReplicatedCommands } from "./stores/redis/replicas.ts";
 import { SCRIPT } from "./stores/redis/script.ts";
-import { adaptUpstash, isUpstash, type UpstashLike } from "./stores/redis/upstash.ts";
 
-export type { RedisSend } from "./stores/redis/any-client.ts";
-export type { RedisClient } from "./stores/redis/client.ts";
-export type { IoredisLike } from "./stores/redis/ioredis-client.ts";
-export type { HashTag } from "./stores/redis/key.ts";
+export type { RedisSend } from "./stores/redis/clients/any-client.ts";
+export type { RedisClient } from "./stores/redis/clients/choose-adapter.ts";
+export type { IoredisLike } from "./stores/redis/clients/ioredis-client.ts";
 export type {
   NodeRedisClusterLike,
   NodeRedisLike,
   NodeRedisSentinelLike,
-} from "./stores/redis/node-redis-client.ts";
-export type { RedisTls } from "./stores/redis/redis-tls.ts";
-export type { UpstashLike } from "./stores/redis/upstash.ts";
+} from "./stores/redis/clients/node-redis-client.ts";
+export type { UpstashLike } from "./stores/redis/clients/upstash.ts";
+export type { RedisTls } from "./stores/redis/connection/redis-tls.ts";
+export type { HashTag } from "./stores/redis/protocol/key.ts";
 
 /** Options of the Redis store: a `url`, a `client` or `send`. */
 export interface RedisStoreOptions extends SharedStoreOptions {

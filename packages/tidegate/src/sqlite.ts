@@ -7,8 +7,8 @@ import { optionError, validateOptions } from "./options/options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
-import { InSqlite } from "./stores/sql/in-sqlite.ts";
 import { InRows } from "./stores/sql/sql-store.ts";
+import { InSqlite } from "./stores/sql/sqlite-database.ts";
 
 /** Options of the SQLite store. */
 export interface SqliteStoreOptions extends SharedStoreOptions {

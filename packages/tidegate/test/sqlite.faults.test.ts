@@ -13,8 +13,8 @@ import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { beforeAll, type TestContext, test } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
-import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
 import { InRows } from "../src/stores/sql/sql-store.ts";
+import { InSqlite } from "../src/stores/sql/sqlite-database.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;

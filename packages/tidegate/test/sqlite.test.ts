@@ -14,7 +14,7 @@ import {
   raceWithKills,
 } from "../../../test/behaviour/integration/database-suites.ts";
 import { storeContract } from "../../../test/behaviour/integration/store-contract.ts";
-import { InSqlite } from "../src/stores/sql/in-sqlite.ts";
+import { InSqlite } from "../src/stores/sql/sqlite-database.ts";
 
 const folder = temporaryFolder("sqlite");
 beforeAll(extendTimeouts);

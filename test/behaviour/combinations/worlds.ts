@@ -1,7 +1,7 @@
 // All worlds, by the name that `npm run explore -- combinations` takes.
 
 import type { RedisServer } from "tidegate-test-support/redis-server";
-import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
+import { InSqlite } from "../../../packages/tidegate/src/stores/sql/sqlite-database.ts";
 import { inDatabase, inMemory, inRedis, inSlots, libraryWorld } from "./library-worlds.ts";
 import { serviceWorld } from "./service-world.ts";
 import type { WorldKind } from "./world.ts";

@@ -12,7 +12,7 @@ import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 import type { StoredFormat } from "./format.ts";
 import {

@@ -11,7 +11,7 @@ import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import {
   limiterOn,
   type ObjectRow,

@@ -9,8 +9,8 @@ import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
-import { ScriptBatch } from "../../../packages/tidegate/src/stores/redis/batch.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { ScriptBatch } from "../../../packages/tidegate/src/stores/redis/protocol/batch.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 

@@ -11,9 +11,9 @@ import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import type { Command, Part } from "../../../packages/tidegate/src/ports/store.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
-import { InSqlite } from "../../../packages/tidegate/src/stores/sql/in-sqlite.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { InSqlite } from "../../../packages/tidegate/src/stores/sql/sqlite-database.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { policyOf } from "./every-store.ts";
 

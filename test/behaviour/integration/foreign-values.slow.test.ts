@@ -18,7 +18,7 @@ import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
 import { afterAll, beforeAll, beforeEach, describe, test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { recordKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { recordKey } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";

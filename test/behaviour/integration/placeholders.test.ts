@@ -9,7 +9,7 @@ import { test } from "vitest";
 import { runHere } from "../../../packages/server/test/cli/support.ts";
 import { inDirectory, POLICIES } from "../../../packages/server/test/config/support.ts";
 import { gossip } from "../../../packages/tidegate/src/coordination/gossip/index.ts";
-import { RotatingPassword } from "../../../packages/tidegate/src/stores/redis/rotating-password.ts";
+import { RotatingPassword } from "../../../packages/tidegate/src/stores/redis/connection/rotating-password.ts";
 
 const VALUE = `\${PASSWORD:-S3CRET-default}`;
 const ENCODED = encodeURIComponent(VALUE);

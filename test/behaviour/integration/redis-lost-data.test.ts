@@ -8,8 +8,8 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { beforeAll, describe, type TestContext, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { DataWatch } from "../../../packages/tidegate/src/stores/redis/data-watch.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { DataWatch } from "../../../packages/tidegate/src/stores/redis/health/data-watch.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
 
 beforeAll(extendTimeouts);
 

@@ -11,7 +11,7 @@ import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { createKeyNames } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 
 const LIMITS = [

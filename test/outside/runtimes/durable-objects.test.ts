@@ -12,7 +12,7 @@ import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { afterAll, test } from "vitest";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/in-objects.ts";
+import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";

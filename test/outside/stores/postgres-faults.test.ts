@@ -13,7 +13,7 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, test, vi } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import {
   PostgresSession,
   type Statement,

@@ -6,7 +6,7 @@ import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, type TestContext, test, vi } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { opener, take } from "./postgres-limiter.ts";
 
 const NODES = 5;

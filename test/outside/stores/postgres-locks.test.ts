@@ -10,7 +10,7 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 

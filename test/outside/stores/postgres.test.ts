@@ -9,7 +9,7 @@ import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { afterAll, test } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/in-postgres.ts";
+import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import {

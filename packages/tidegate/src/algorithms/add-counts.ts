@@ -4,7 +4,7 @@ import { addCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { advance, type CompiledLimit, consumed, raise } from "./dispatch.ts";
 import { addSlidingLog } from "./sliding-log/arithmetic.ts";
 import { chargePrevious, previousCountOf } from "./sliding-window/arithmetic.ts";
-import type { State } from "./state.ts";
+import type { State } from "./state/state.ts";
 import { countOf, moveCount, startOfCount, takeCount } from "./window-count.ts";
 
 /**

@@ -14,7 +14,10 @@
 
 import { moveCalendarWindow, movedMark } from "./calendar-window/arithmetic.ts";
 import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";
-import { freshState, type Receipt, TAKEN_LAST } from "./key-state.ts";
+import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
+import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
+import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
+import { freshState, type Receipt, TAKEN_LAST } from "./state/key-state.ts";
 import {
   advanceMetadata,
   endOf,
@@ -24,12 +27,9 @@ import {
   metadataOf,
   stateOfCount,
   usedOf,
-} from "./metadata.ts";
-import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
-import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
-import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
-import { mapLimits, type State } from "./state.ts";
-import { countIdOf, storedIdOf } from "./stored-rules.ts";
+} from "./state/metadata.ts";
+import { mapLimits, type State } from "./state/state.ts";
+import { countIdOf, storedIdOf } from "./state/stored-rules.ts";
 import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /** Maximum number of inactive counts of a key. Further ones are merged. */

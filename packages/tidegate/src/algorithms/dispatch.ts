@@ -19,7 +19,6 @@ import {
   takeConcurrency,
   waitConcurrency,
 } from "./concurrency/arithmetic.ts";
-import { EntryLog } from "./entry-log.ts";
 import {
   advanceFixedWindow,
   type FixedWindowLimit,
@@ -27,7 +26,6 @@ import {
   startsOnRequest,
 } from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
-import { Permits } from "./permits.ts";
 import {
   advanceSlidingLog,
   chargeSlidingLog,
@@ -51,7 +49,9 @@ import {
   startSlidingWindow,
   waitSlidingWindow,
 } from "./sliding-window/arithmetic.ts";
-import type { State } from "./state.ts";
+import { EntryLog } from "./state/entry-log.ts";
+import { Permits } from "./state/permits.ts";
+import type { State } from "./state/state.ts";
 import {
   advanceTokenBucket,
   type BucketLimit,

@@ -2,7 +2,7 @@
 // the units taken in it. Lua twin: window-count.lua.
 
 import type { LimitBase } from "./limit-base.ts";
-import type { State } from "./state.ts";
+import type { State } from "./state/state.ts";
 
 /** The most units that a window or a log counts: four times the largest limit. Beyond it, sums would not be exact. */
 export const MAX_COUNT = 4e15;

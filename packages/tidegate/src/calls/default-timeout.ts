@@ -1,13 +1,13 @@
 // For the service's Envoy frontend, whose callers state how long they wait.
 
 import type { Limiter, Requests } from "../limiter.ts";
-import { memoize } from "../policy/memoize.ts";
+import { memoize } from "../platform/memoize.ts";
 import type { Policy } from "../policy/policy.ts";
 import { contextOf, registerContext } from "./call-context.ts";
 import { createChecks } from "./checks.ts";
-import { splitIntoGroups } from "./groups.ts";
 import { createKeyCalls } from "./key-calls.ts";
-import { createParts } from "./parts.ts";
+import { splitIntoGroups } from "./lists/groups.ts";
+import { createParts } from "./requests/parts.ts";
 
 /** Returns how many timeouts a check may need for its decision: takeGroups() takes one group before the others. */
 export function countCheckSteps(limiter: Limiter, requests: Requests): number {

@@ -2,7 +2,7 @@
 
 import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmetic.ts";
 import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
-import { formatInstant } from "../algorithms/state.ts";
+import { formatInstant } from "../algorithms/state/state.ts";
 import type { KeyRequest } from "../limiter.ts";
 import { readInstant } from "../options/instant.ts";
 import {
@@ -13,13 +13,18 @@ import {
   validateOptions,
 } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
-import type { GrantOptions } from "../policy/grant-table.ts";
-import { findGrantedWindow, type Grant, idPairOf, windowsOf } from "../policy/granted-window.ts";
+import type { GrantOptions } from "../policy/grants/grant-table.ts";
+import {
+  findGrantedWindow,
+  type Grant,
+  idPairOf,
+  windowsOf,
+} from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
-import { type Resolved, resolve } from "./resolve.ts";
+import { type Resolved, resolve } from "./requests/resolve-request.ts";
 
 const HOUR_US = 3_600_000_000;
 

@@ -2,7 +2,7 @@
 
 import { validateFlag } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
-import { memoize } from "../policy/memoize.ts";
+import { memoize } from "../platform/memoize.ts";
 import type { SteadyClock } from "../ports/clock.ts";
 import type { RemoteStore, SharedStore, SharedStoreOptions } from "../ports/shared-store.ts";
 import type { InternalTelemetry } from "../ports/telemetry.ts";

@@ -7,9 +7,9 @@ import {
   resetAfterUs,
   waitFor,
 } from "../algorithms/dispatch.ts";
-import { HELD_RETRY_US, takesBack } from "../algorithms/holds.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
-import { mapLimits, type State, stateOfLimit } from "../algorithms/state.ts";
+import { HELD_RETRY_US, takesBack } from "../algorithms/state/holds.ts";
+import { mapLimits, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import type { Crossing } from "../policy/crossings.ts";
 import { BLOCKED, type Policy } from "../policy/policy.ts";

@@ -1,6 +1,6 @@
 // The decisions of policies that allow or deny without a count while their store is unavailable.
 
-import { freshState } from "../algorithms/key-state.ts";
+import { freshState } from "../algorithms/state/key-state.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
 import { createDecision, type Decision } from "./decision.ts";
 

@@ -9,8 +9,8 @@ import {
   windowEnd,
 } from "../algorithms/dispatch.ts";
 import { startsOnRequest } from "../algorithms/fixed-window/arithmetic.ts";
-import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/holds.ts";
-import { formatInstant, mapLimits, type State } from "../algorithms/state.ts";
+import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/state/holds.ts";
+import { formatInstant, mapLimits, type State } from "../algorithms/state/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
 /** The usage of one limit of a key. All numbers are units, read at one instant. */

@@ -4,21 +4,21 @@
 export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
-export { type Joinable, joinableOf } from "../calls/joinable.ts";
+export { type Joinable, joinableOf } from "../calls/dashboard-handle.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
-export type { PolicyEditor, PolicyEntries } from "../calls/policy-entries.ts";
-export { readingAll } from "../calls/read-all.ts";
-export { Resender } from "../calls/resender.ts";
-export type { Reservations } from "../calls/reservations.ts";
-export { Turns } from "../calls/schedule.ts";
-export { isReported } from "../calls/waits-on.ts";
-export { CallQueue, type QueuedKind } from "../coordination/central/call-queue.ts";
-export { Circuit } from "../coordination/central/circuit.ts";
-export { FailureAnswers } from "../coordination/central/failure-answers.ts";
-export { PatientReads } from "../coordination/central/patient-reads.ts";
-export { PendingCall } from "../coordination/central/pending-call.ts";
-export type { Timing } from "../coordination/central/tick.ts";
-export { Timeout } from "../coordination/central/timeout.ts";
+export type { PolicyEditor, PolicyEntries } from "../calls/requests/policy-entries.ts";
+export { Resender } from "../calls/reservations/resender.ts";
+export type { Reservations } from "../calls/reservations/reservations.ts";
+export { readingAll } from "../calls/usage/read-all.ts";
+export { isReported } from "../calls/waiting/keeps-waiting.ts";
+export { Turns } from "../calls/waiting/schedule.ts";
+export { Circuit } from "../coordination/central/breaker/circuit.ts";
+export { FailureAnswers } from "../coordination/central/fallback/failure-answers.ts";
+export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
+export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
+export { PendingCall } from "../coordination/central/queue/pending-call.ts";
+export type { Timing } from "../coordination/central/queue/tick.ts";
+export { Timeout } from "../coordination/central/queue/timeout.ts";
 export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";
 export { combineDecisions, withDegraded } from "../decisions/combine.ts";
@@ -44,7 +44,7 @@ export {
   validateRequests,
   withoutId,
 } from "../policy/request.ts";
-export { partOfLimit } from "../policy/share.ts";
+export { partOfLimit } from "../policy/shares/share.ts";
 export type { GossipProtocol } from "../ports/gossip-context.ts";
 export {
   type AnyStore,

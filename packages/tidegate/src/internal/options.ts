@@ -63,17 +63,17 @@ export {
 } from "../options/trusted-proxies.ts";
 export { countUpTo, setNewest } from "../platform/collections.ts";
 export { groupBy } from "../platform/es2024.ts";
+export { LargeMap } from "../platform/large-map.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
 export { countedKey, ownCopy } from "../policy/counted-key.ts";
+export type { LimitSet } from "../policy/limit-set.ts";
 export {
   followId,
   followLimits,
   type PolicyIds,
   readPolicyIds,
-} from "../policy/followed-limits.ts";
-export { LargeMap } from "../policy/large-map.ts";
-export type { LimitSet } from "../policy/limit-set.ts";
-export { effectText, validateOverride, writtenLimits } from "../policy/overrides.ts";
+} from "../policy/overrides/followed-limits.ts";
+export { effectText, validateOverride, writtenLimits } from "../policy/overrides/overrides.ts";
 export {
   createPolicy,
   DEFAULT_TIMEOUT_MS,

@@ -1,11 +1,11 @@
 // The entry point "tidegate/internal/redis": a connection for the service's data beside the counts. No public API.
 
-import type { LoginOptions } from "../stores/redis/connectors.ts";
-import { OwnConnection } from "../stores/redis/own-connection.ts";
+import type { LoginOptions } from "../stores/redis/connection/connectors.ts";
+import { OwnConnection } from "../stores/redis/connection/own-connection.ts";
 import type { RedisCommands } from "../stores/redis/redis-commands.ts";
 
-export { addKey } from "../stores/redis/add-key.ts";
-export { createKeyNames } from "../stores/redis/key.ts";
+export { addKey } from "../stores/redis/protocol/add-key.ts";
+export { createKeyNames } from "../stores/redis/protocol/key.ts";
 export type { RedisCommands };
 
 /**

@@ -2,8 +2,8 @@
 // each atomic step. See docs/design/algorithms.md.
 
 import { windowEnd, windowStart } from "../algorithms/dispatch.ts";
-import { startOf } from "../algorithms/holds.ts";
-import { formatInstant, type State, stateOfLimit } from "../algorithms/state.ts";
+import { startOf } from "../algorithms/state/holds.ts";
+import { formatInstant, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import type { Policy } from "./policy.ts";
 
 /** A key has reached one of the `thresholds` of its policy. */

@@ -7,8 +7,8 @@
 // With HAS_HOLD, one more number follows: if the cost was taken, the `at` of its hold; else the key's held units.
 
 import { markOf } from "../algorithms/dispatch.ts";
-import type { Receipt } from "../algorithms/key-state.ts";
-import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
+import type { Receipt } from "../algorithms/state/key-state.ts";
+import { briefState, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import {
   createHinted,
   type Source,

@@ -6,7 +6,7 @@ import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { EntryLog } from "../../src/algorithms/entry-log.ts";
+import { EntryLog } from "../../src/algorithms/state/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";

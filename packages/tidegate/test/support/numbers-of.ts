@@ -3,7 +3,7 @@
 import type { Limit } from "tidegate";
 import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
 import { compileLimits } from "../../src/algorithms/limits.ts";
-import { memoize } from "../../src/policy/memoize.ts";
+import { memoize } from "../../src/platform/memoize.ts";
 
 const compile = memoize((limit: Limit) => compileLimits([limit])[0]!);
 

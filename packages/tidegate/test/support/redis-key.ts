@@ -1,4 +1,4 @@
-import { createKeyNames, slotOf } from "../../src/stores/redis/key.ts";
+import { createKeyNames, slotOf } from "../../src/stores/redis/protocol/key.ts";
 
 /** Returns the Redis key of a policy key, for a store without `hashTag`. */
 export function redisKey(prefix: string, policy: string, key: string): string {

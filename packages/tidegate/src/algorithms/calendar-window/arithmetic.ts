@@ -4,7 +4,7 @@
 // next window. This node computes the boundaries, also for the Lua twin, arithmetic.lua.
 
 import type { LimitBase } from "../limit-base.ts";
-import type { State } from "../state.ts";
+import type { State } from "../state/state.ts";
 import { countOf, giveCount, waitCount } from "../window-count.ts";
 import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 

@@ -3,8 +3,8 @@
 // If it is stepped forward, ttls end early, while their holders may still be working. Lua twin: arithmetic.lua.
 
 import type { LimitBase } from "../limit-base.ts";
-import type { Permits } from "../permits.ts";
-import type { State } from "../state.ts";
+import type { Permits } from "../state/permits.ts";
+import type { State } from "../state/state.ts";
 
 /** At most `limit` units held at once. A permit expires after `windowUs` microseconds unless it is extended. */
 export interface ConcurrencyLimit extends LimitBase {

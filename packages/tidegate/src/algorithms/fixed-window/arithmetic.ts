@@ -4,7 +4,7 @@
 // more than one extra window. Lua twin: arithmetic.lua.
 
 import type { LimitBase } from "../limit-base.ts";
-import type { State } from "../state.ts";
+import type { State } from "../state/state.ts";
 import { waitCount } from "../window-count.ts";
 
 /** At most `limit` units in each window of `windowUs` microseconds. */

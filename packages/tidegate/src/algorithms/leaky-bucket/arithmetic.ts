@@ -9,7 +9,7 @@
 //
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
-import type { State } from "../state.ts";
+import type { State } from "../state/state.ts";
 import { type BucketLimit, refillPart, refillUs } from "../token-bucket/arithmetic.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */

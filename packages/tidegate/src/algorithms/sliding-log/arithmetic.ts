@@ -5,9 +5,9 @@
 // SOFT_STEPS + 2 under a soft limit. After the limit is lowered, older entries remain until they expire. If the clock
 // is stepped back, no units become free, and no key is locked out for more than one extra window.
 
-import type { EntryLog } from "../entry-log.ts";
 import type { LimitBase } from "../limit-base.ts";
-import type { State } from "../state.ts";
+import type { EntryLog } from "../state/entry-log.ts";
+import type { State } from "../state/state.ts";
 import { MAX_COUNT } from "../window-count.ts";
 
 /** Beyond its limit, a soft log divides its window into this many steps. */

@@ -17,7 +17,7 @@
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
 import type { LimitBase } from "../limit-base.ts";
-import type { State } from "../state.ts";
+import type { State } from "../state/state.ts";
 import { MAX_COUNT } from "../window-count.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */

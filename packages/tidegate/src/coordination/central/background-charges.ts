@@ -7,10 +7,10 @@ import { andThen } from "../../ports/awaitable.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
-import { HEAVY, type QueuedKind } from "./call-queue.ts";
-import type { Circuit } from "./circuit.ts";
-import { throwUnavailable } from "./failure-answers.ts";
+import type { Circuit } from "./breaker/circuit.ts";
+import { throwUnavailable } from "./fallback/failure-answers.ts";
 import type { GuardedParts } from "./guarded-changes.ts";
+import { HEAVY, type QueuedKind } from "./queue/call-queue.ts";
 
 /** Units that a node has allowed already. */
 export interface Payment extends Part {

@@ -7,8 +7,8 @@ import {
   type StoreDecision,
   withCrossed,
 } from "../../decisions/decision.ts";
+import { getOrCreate } from "../../platform/memoize.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { getOrCreate } from "../../policy/memoize.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 
 /** Maximum number of denials. The oldest are dropped first. */

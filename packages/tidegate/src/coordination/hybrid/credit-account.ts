@@ -19,8 +19,8 @@
 // leads to "known". The units that it has left then cap the credit.
 
 import { raise } from "../../algorithms/dispatch.ts";
-import { freshState } from "../../algorithms/key-state.ts";
-import { mapLimits } from "../../algorithms/state.ts";
+import { freshState } from "../../algorithms/state/key-state.ts";
+import { mapLimits } from "../../algorithms/state/state.ts";
 import { createDecision, type Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";

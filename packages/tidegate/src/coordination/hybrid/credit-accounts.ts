@@ -1,8 +1,8 @@
 // The credit accounts of one node, in bounded memory, and their payments to the store.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { LargeMap } from "../../platform/large-map.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { LargeMap } from "../../policy/large-map.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Part, StoreContext } from "../../ports/store.ts";

@@ -6,7 +6,7 @@ import type { Awaitable } from "../../ports/awaitable.ts";
 import { isPlainTake, nameOfKey, nameOfPart, partsOf } from "../../ports/parts.ts";
 import type { Command, Outcome, Part, PolicyStore, TakeCommand } from "../../ports/store.ts";
 import type { InternalTelemetry } from "../../ports/telemetry.ts";
-import { uncountedOutcome } from "../central/failure-answers.ts";
+import { uncountedOutcome } from "../central/fallback/failure-answers.ts";
 import type { TryAddDebt } from "../central/guarded-store.ts";
 import { type CreditAccount, isDenial } from "./credit-account.ts";
 import { CreditAccounts, type CreditOptions } from "./credit-accounts.ts";

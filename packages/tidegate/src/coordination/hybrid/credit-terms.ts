@@ -1,7 +1,11 @@
 // The terms on which a node gives credit. They follow from the policy and the number of nodes.
 
-import { computeCreditRate, computeMaxCredit, slowestRateOf } from "../../policy/credit-share.ts";
 import type { Policy } from "../../policy/policy.ts";
+import {
+  computeCreditRate,
+  computeMaxCredit,
+  slowestRateOf,
+} from "../../policy/shares/credit-share.ts";
 
 /** Limits count as long if forgiving the whole overshoot takes longer than this. */
 const LONG_US = 60_000_000;

@@ -2,7 +2,7 @@
 // It is independent of the framework, and leaves the response to its caller.
 
 import { hasTrait } from "../../algorithms/algorithms.ts";
-import { scheduleSoon } from "../../calls/permit-wait.ts";
+import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type {
   CheckRequest,
@@ -11,7 +11,7 @@ import type {
   Requests,
   Reservation,
 } from "../../limiter.ts";
-import { memoize } from "../../policy/memoize.ts";
+import { memoize } from "../../platform/memoize.ts";
 import type { QueueHints } from "../../policy/request.ts";
 import type { Exchange } from "./exchange.ts";
 

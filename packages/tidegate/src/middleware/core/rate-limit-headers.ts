@@ -7,7 +7,7 @@ import { TidegateError } from "../../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 import { optionError } from "../../options/options.ts";
-import { memoize } from "../../policy/memoize.ts";
+import { memoize } from "../../platform/memoize.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
 export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";

@@ -1,6 +1,6 @@
 // The core of all adapters: estimates a call, holds its reservation through schedule(), and settles it once.
 
-import { scheduleSoon } from "../../calls/permit-wait.ts";
+import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { reportError } from "../../middleware/core/call-guard.ts";

@@ -3,7 +3,7 @@
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
-import { getOrCreate } from "../../policy/memoize.ts";
+import { getOrCreate } from "../../platform/memoize.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 

@@ -5,8 +5,8 @@
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
 
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
-import { HELD_RETRY_US, heldOf, startOf, takesBack } from "../../algorithms/holds.ts";
-import { mapLimits, type State } from "../../algorithms/state.ts";
+import { HELD_RETRY_US, heldOf, startOf, takesBack } from "../../algorithms/state/holds.ts";
+import { mapLimits, type State } from "../../algorithms/state/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
 import type { Located, MemoryKeys } from "./memory-keys.ts";

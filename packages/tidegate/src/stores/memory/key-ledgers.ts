@@ -1,8 +1,8 @@
 // The ledger of each key in memory: data besides its state. It has the last reset, the holds of reservations, the
 // tallies of denials, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
 
-import type { KeyHold } from "../../algorithms/holds.ts";
-import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
+import type { KeyHold } from "../../algorithms/state/holds.ts";
+import { createRefunds, type Refunds, totalOf } from "../../algorithms/state/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
 import { Records, type Remembered, recordName } from "./records.ts";

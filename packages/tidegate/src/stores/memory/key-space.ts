@@ -3,8 +3,8 @@
 
 import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
 import type { ClockStep } from "../../algorithms/dispatch.ts";
-import { freshState, viewOf } from "../../algorithms/key-state.ts";
-import type { State } from "../../algorithms/state.ts";
+import { freshState, viewOf } from "../../algorithms/state/key-state.ts";
+import type { State } from "../../algorithms/state/state.ts";
 import { fnv1a } from "../../platform/fnv1a.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";

@@ -17,9 +17,9 @@ import {
   type KeyMetadata,
   metadataOf,
   NO_METADATA,
-} from "../../algorithms/metadata.ts";
-import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state.ts";
-import { LargeMap } from "../../policy/large-map.ts";
+} from "../../algorithms/state/metadata.ts";
+import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state/state.ts";
+import { LargeMap } from "../../platform/large-map.ts";
 import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";

@@ -2,9 +2,9 @@
 // reservations.lua: a differential test keeps them equal, so change both sides.
 
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
-import { HELD_RETRY_US } from "../../algorithms/holds.ts";
-import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
-import { metadataOf } from "../../algorithms/metadata.ts";
+import { HELD_RETRY_US } from "../../algorithms/state/holds.ts";
+import { extendPermit, releasePermit } from "../../algorithms/state/key-state.ts";
+import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decisions/decision.ts";
 import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";

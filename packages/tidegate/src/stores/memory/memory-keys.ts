@@ -10,7 +10,7 @@ import {
   heldOf,
   type KeyHold,
   startOf,
-} from "../../algorithms/holds.ts";
+} from "../../algorithms/state/holds.ts";
 import {
   chargeTo,
   findPermit,
@@ -19,11 +19,11 @@ import {
   giveBack,
   type Returned,
   type releasePermit,
-} from "../../algorithms/key-state.ts";
-import { blockedFor, metadataOf } from "../../algorithms/metadata.ts";
-import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
-import type { Refunds } from "../../algorithms/refunds.ts";
-import { createState, mapLimits, type State } from "../../algorithms/state.ts";
+} from "../../algorithms/state/key-state.ts";
+import { blockedFor, metadataOf } from "../../algorithms/state/metadata.ts";
+import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
+import type { Refunds } from "../../algorithms/state/refunds.ts";
+import { createState, mapLimits, type State } from "../../algorithms/state/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";

@@ -1,11 +1,11 @@
 // Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
 
 import { peek } from "../../algorithms/decide.ts";
-import { latestStart } from "../../algorithms/holds.ts";
-import { takeFrom } from "../../algorithms/key-state.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
-import { blockedFor } from "../../algorithms/metadata.ts";
-import { stateOfLimit } from "../../algorithms/state.ts";
+import { latestStart } from "../../algorithms/state/holds.ts";
+import { takeFrom } from "../../algorithms/state/key-state.ts";
+import { blockedFor } from "../../algorithms/state/metadata.ts";
+import { stateOfLimit } from "../../algorithms/state/state.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";

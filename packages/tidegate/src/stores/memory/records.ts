@@ -1,8 +1,8 @@
 // Bounded storage in memory for data with an expiry, such as the answers under request ids. If it is full, the oldest
 // records are dropped first. A repeated request is then charged again, never less.
 
-import { type Linked, LinkedList } from "../../algorithms/linked-list.ts";
-import { LargeMap } from "../../policy/large-map.ts";
+import { type Linked, LinkedList } from "../../algorithms/state/linked-list.ts";
+import { LargeMap } from "../../platform/large-map.ts";
 
 /** A record that expires at `expiresAt`, in microseconds. */
 export interface Remembered<Value> extends Linked<Value> {

@@ -6,8 +6,8 @@ import {
 } from "../../algorithms/calendar-window/arithmetic.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
-import { endOf, metadataOf, NO_METADATA, stateOfCount } from "../../algorithms/metadata.ts";
-import { mapLimits, type State, stateOfLimit } from "../../algorithms/state.ts";
+import { endOf, metadataOf, NO_METADATA, stateOfCount } from "../../algorithms/state/metadata.ts";
+import { mapLimits, type State, stateOfLimit } from "../../algorithms/state/state.ts";
 import { MAX_RECORD_MS } from "../../policy/policy.ts";
 import type { ResetCommand } from "../../ports/store.ts";
 import { stateAt } from "./key-space.ts";

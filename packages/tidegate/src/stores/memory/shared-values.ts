@@ -1,7 +1,7 @@
 // Values that many keys of a table share: lists of limits, and choices. The size of each counts once.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { bytesOfMetadata, type KeyMetadata } from "../../algorithms/metadata.ts";
+import { bytesOfMetadata, type KeyMetadata } from "../../algorithms/state/metadata.ts";
 
 /** Size of a limit in a list, in bytes, as measured. With own `limits`, each key may have its own list. */
 const LIMIT_BYTES = 400;

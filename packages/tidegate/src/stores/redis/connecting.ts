@@ -3,8 +3,8 @@
 
 import { isBug } from "../../errors.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { CALL_TIMEOUT_MS } from "./connection/open-ioredis.ts";
 import { storeUnavailable } from "./faults.ts";
-import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
 /**
  * The longest wait. The first connection to a distant server takes about ten round trips. And a process may wake with

@@ -2,7 +2,7 @@
 // forget the last counts.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
-import { slotOf } from "./key.ts";
+import { slotOf } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */

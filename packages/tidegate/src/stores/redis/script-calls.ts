@@ -2,11 +2,11 @@ import { isBug, messageOf } from "../../errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import type { ScriptBatch } from "./batch.ts";
-import type { DataWatch } from "./data-watch.ts";
+import { CALL_TIMEOUT_MS } from "./connection/open-ioredis.ts";
 import { storeUnavailable } from "./faults.ts";
-import { slotOf } from "./key.ts";
-import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import type { DataWatch } from "./health/data-watch.ts";
+import type { ScriptBatch } from "./protocol/batch.ts";
+import { slotOf } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 import type { Script } from "./script.ts";
 

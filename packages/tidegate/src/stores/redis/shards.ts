@@ -6,9 +6,9 @@ import { messageOf } from "../../errors.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
+import { CALL_TIMEOUT_MS } from "./connection/open-ioredis.ts";
 import { storeUnavailable } from "./faults.ts";
-import { slotOf, tagOf } from "./key.ts";
-import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+import { slotOf, tagOf } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
 /**

@@ -3,9 +3,9 @@
 
 import { type AlgorithmName, definitionOf } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { widthOf } from "../../algorithms/state.ts";
-import { impliedIdOf, storedIdOf } from "../../algorithms/stored-rules.ts";
-import { memoize } from "../../policy/memoize.ts";
+import { widthOf } from "../../algorithms/state/state.ts";
+import { impliedIdOf, storedIdOf } from "../../algorithms/state/stored-rules.ts";
+import { memoize } from "../../platform/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 
 export const writeLimits = memoize((limits: readonly CompiledLimit[]): string => {

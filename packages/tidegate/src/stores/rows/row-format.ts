@@ -2,8 +2,8 @@
 // string of JSON. Each of its rows replaces one key, ledger or record as a whole, so the last row wins,
 // and a row that is read twice counts nothing twice.
 
-import type { KeyHold } from "../../algorithms/holds.ts";
-import type { Refunds } from "../../algorithms/refunds.ts";
+import type { KeyHold } from "../../algorithms/state/holds.ts";
+import type { Refunds } from "../../algorithms/state/refunds.ts";
 import type { KeyLedger, Tally } from "../memory/key-ledgers.ts";
 import type { CountName } from "../memory/key-table.ts";
 import type { Recorded } from "../memory/recorded-answers.ts";

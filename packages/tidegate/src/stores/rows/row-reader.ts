@@ -2,11 +2,11 @@
 // it at the key's next request, as after any change of limits.
 
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
-import { EntryLog } from "../../algorithms/entry-log.ts";
-import type { KeyMetadata } from "../../algorithms/metadata.ts";
-import { briefState, type State } from "../../algorithms/state.ts";
-import { encodeRules } from "../../algorithms/stored-rules.ts";
-import { getOrCreate } from "../../policy/memoize.ts";
+import { EntryLog } from "../../algorithms/state/entry-log.ts";
+import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
+import { briefState, type State } from "../../algorithms/state/state.ts";
+import { encodeRules } from "../../algorithms/state/stored-rules.ts";
+import { getOrCreate } from "../../platform/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";

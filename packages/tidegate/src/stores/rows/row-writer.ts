@@ -1,10 +1,10 @@
 // Writes data of a memory store as pages of rows.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { EntryLog } from "../../algorithms/entry-log.ts";
-import { type KeyMetadata, metadataOf } from "../../algorithms/metadata.ts";
-import type { LinkedPermit, Permits } from "../../algorithms/permits.ts";
-import type { State } from "../../algorithms/state.ts";
+import { EntryLog } from "../../algorithms/state/entry-log.ts";
+import { type KeyMetadata, metadataOf } from "../../algorithms/state/metadata.ts";
+import type { LinkedPermit, Permits } from "../../algorithms/state/permits.ts";
+import type { State } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, Part } from "../../ports/store.ts";
 import type { KeyLedger } from "../memory/key-ledgers.ts";

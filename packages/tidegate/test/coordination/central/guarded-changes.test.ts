@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { concurrency, type Limiter } from "tidegate";
 import { sized } from "tidegate-test-support/size";
 import { test, vi } from "vitest";
-import type { Reservations } from "../../../src/calls/reservations.ts";
+import type { Reservations } from "../../../src/calls/reservations/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 

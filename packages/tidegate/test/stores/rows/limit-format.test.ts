@@ -6,7 +6,7 @@ import type { AlgorithmName, Limit } from "../../../src/algorithms/algorithms.ts
 import type { CompiledLimit } from "../../../src/algorithms/dispatch.ts";
 import { compileLimits } from "../../../src/algorithms/limits.ts";
 import { ALGORITHMS } from "../../../src/algorithms/words.ts";
-import { partOfLimit } from "../../../src/policy/share.ts";
+import { partOfLimit } from "../../../src/policy/shares/share.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 
 /** The valid values of `startsOn` depend on `per`. */

@@ -31,8 +31,8 @@ import { MOVING_PERIODS } from "tidegate-test-support/moving-histories";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { shareOfPolicy } from "../../../src/policy/node-share.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
+import { shareOfPolicy } from "../../../src/policy/shares/node-share.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { createServerClock } from "../../support/manual-clock.ts";
 

@@ -7,8 +7,8 @@
 //
 // Source: Global Random Drop, in B. Raghavan et al., "Cloud Control with Distributed Rate Limiting" (SIGCOMM 2007).
 
-import { slowestRateOf } from "../../../policy/credit-share.ts";
 import type { Policy } from "../../../policy/policy.ts";
+import { slowestRateOf } from "../../../policy/shares/credit-share.ts";
 import { decodeDemand } from "../counts/demand.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
 import type { ActiveKey } from "../counts/register.ts";

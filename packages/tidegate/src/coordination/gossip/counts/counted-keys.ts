@@ -1,7 +1,7 @@
 // The keys that have registers or get requests, by policy, and the memory that they take beside the store.
 
+import { LargeMap } from "../../../platform/large-map.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";
-import { LargeMap } from "../../../policy/large-map.ts";
 import { type Cut, mergeCuts, type Reset } from "./cut.ts";
 import {
   ActiveKey,

@@ -4,8 +4,13 @@
 import { carryOver, sameRules } from "../../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
-import { type KeyMetadata, metadataOf } from "../../../algorithms/metadata.ts";
-import { createState, mapLimits, type State, stateOfLimit } from "../../../algorithms/state.ts";
+import { type KeyMetadata, metadataOf } from "../../../algorithms/state/metadata.ts";
+import {
+  createState,
+  mapLimits,
+  type State,
+  stateOfLimit,
+} from "../../../algorithms/state/state.ts";
 import { createHinted, type Decision } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";

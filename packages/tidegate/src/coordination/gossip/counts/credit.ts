@@ -8,8 +8,8 @@
 // Counts" (SIGMOD 2006).
 
 import { fnv1a } from "../../../platform/fnv1a.ts";
-import { computeCreditRate, computeMaxCredit } from "../../../policy/credit-share.ts";
 import type { Policy } from "../../../policy/policy.ts";
+import { computeCreditRate, computeMaxCredit } from "../../../policy/shares/credit-share.ts";
 import { groupOf, type NodeContext } from "./node-context.ts";
 
 /** The table takes 4 MiB, but at most this part of the store's memory. */

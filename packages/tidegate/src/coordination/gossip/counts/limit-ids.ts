@@ -2,8 +2,8 @@
 // register may have other limits than its writer, or another order.
 
 import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
-import { storedIdOf } from "../../../algorithms/stored-rules.ts";
-import { memoize } from "../../../policy/memoize.ts";
+import { storedIdOf } from "../../../algorithms/state/stored-rules.ts";
+import { memoize } from "../../../platform/memoize.ts";
 
 export interface LimitIds {
   /** The wire format: the ids separated by spaces, with "#" before the id of each window limit. */

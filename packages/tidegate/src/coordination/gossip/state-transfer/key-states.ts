@@ -10,7 +10,7 @@ import {
   windowStart,
 } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
-import { mapLimits, type State } from "../../../algorithms/state.ts";
+import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";
 import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
 import { unitsAfter } from "../counts/cut.ts";

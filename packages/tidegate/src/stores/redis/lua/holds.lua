@@ -1,4 +1,4 @@
--- Holds: the units of a key that reservations hold. Twin of algorithms/holds.ts.
+-- Holds: the units of a key that reservations hold. Twin of algorithms/state/holds.ts.
 
 local pack, unpackNumbers, sub, LARGEST, now, ENTRY, ENTRY_SIZE, NO_NAME = ...
 

@@ -1,4 +1,4 @@
--- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
+-- Operations on all limits of one key, and their answers. Twin of algorithms/state/key-state.ts and memory-keys.ts.
 
 -- stylua: ignore
 local max, min, now, reply, filled, NEVER, blockedFor, choose, positionOf, positionTaken, instantOf, addRefund,

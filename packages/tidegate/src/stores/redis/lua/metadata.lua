@@ -1,5 +1,5 @@
 -- The metadata of a key: the choice of its last charge, its block, and the counts of limits that are not in force. Twin
--- of algorithms/metadata.ts.
+-- of algorithms/state/metadata.ts.
 --
 -- A value with a block or inactive counts begins with "!", so plain-checks.lua skips it. Then follow doubles: the
 -- end of the block, its whole length, the end of all inactive counts, and the length of their text. That text has the

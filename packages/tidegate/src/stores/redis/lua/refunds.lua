@@ -1,5 +1,5 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
--- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
+-- earlier, and their marks must allow for it. Twin of algorithms/state/refunds.ts.
 --
 -- The refunds of a limit are `passed`, the sum of old ones, and `list`: the position and size of each other one, by
 -- position.

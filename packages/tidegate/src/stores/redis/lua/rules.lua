@@ -1,5 +1,5 @@
 -- Reads the rules of stored values, which are needed if the limits of a key have changed. Twin of
--- algorithms/stored-rules.ts.
+-- algorithms/state/stored-rules.ts.
 
 local find, match, sub, LARGEST, kindOf, reply = ...
 

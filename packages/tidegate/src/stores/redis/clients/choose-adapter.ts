@@ -1,0 +1,64 @@
+// Chooses the adapter for an application's Redis client. Clients are recognised by their methods, because the library
+// imports neither ioredis nor redis for them.
+
+import { invalid } from "../../../options/problem.ts";
+import { NO_MOCK } from "../faults.ts";
+import { type RedisCommands, sendOutsideRequests } from "../redis-commands.ts";
+import { followConnection } from "./client-connection.ts";
+import {
+  adaptIoredis,
+  findCommandClass,
+  findIoredisRisks,
+  type IoredisLike,
+} from "./ioredis-client.ts";
+import {
+  adaptNodeRedis,
+  type NodeRedisClient,
+  type NodeRedisClusterLike,
+  type NodeRedisLike,
+  type NodeRedisSentinelLike,
+} from "./node-redis-client.ts";
+
+/** Any client of ioredis or redis. */
+export type RedisClient =
+  IoredisLike | NodeRedisLike | NodeRedisClusterLike | NodeRedisSentinelLike;
+
+/** All stores of a client share its adapter, because Node warns if an event has more than ten listeners. */
+const adapters = new WeakMap<RedisClient, RedisCommands>();
+
+/**
+ * Adapts a client that the application owns. Tidegate never closes it.
+ * @throws TidegateError INVALID_OPTION if the client is not supported.
+ */
+export function adaptClient(client: RedisClient): RedisCommands {
+  const commands = adapters.get(client) ?? {
+    ...sendOutsideRequests(chooseAdapter(client)),
+    ...followConnection(client, () => ("call" in client ? findIoredisRisks(client) : [])),
+  };
+  adapters.set(client, commands);
+  return commands;
+}
+
+function chooseAdapter(client: RedisClient): RedisCommands {
+  const has = (method: string) => typeof Object(client)[method] === "function";
+  if (has("evalsha") && has("call")) return adaptIoredis(client as IoredisLike);
+  if (has("evalSha") && has("sendCommand")) return adaptNodeRedis(client as NodeRedisClient);
+  const expected = "an ioredis, redis or @upstash/redis client";
+  // Only an imitation of ioredis has this method without call().
+  const remedy = has("defineCommand") ? NO_MOCK : "for any other client, pass send instead";
+  throw invalid({ path: ["client"], expected, got: describeKind(client), remedy });
+}
+
+/** Returns the option `keyPrefix` of a client, unless the client adds it to the store's commands itself. */
+export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknown }): string {
+  // The pools, Clusters and Sentinels of redis 6 hide their options, but all its clients have this private field.
+  return String((findCommandClass(client) ? client.options?.keyPrefix : client._keyPrefix) ?? "");
+}
+
+/** Describes a value by its type alone: its content may be a password. */
+function describeKind(value: unknown): string {
+  if (value === null) return "null";
+  if (typeof value !== "object") return `a value of type ${typeof value}`;
+  const name: unknown = value.constructor?.name;
+  return typeof name === "string" && name !== "" ? `an object of class ${name}` : "an object";
+}

@@ -1,0 +1,79 @@
+// Follows the connection of an application's client. The store needs two facts: when it is ready, so that the first
+// checks can wait for that, and when it is lost, so that a quick reconnection is not taken for an outage.
+
+import { type Resolvers, withResolvers } from "../../../platform/es2024.ts";
+import type { Warning } from "../../../ports/telemetry.ts";
+import { waitAtMost } from "../../../ports/timer.ts";
+import { systemTimer } from "../../../runtime/system.ts";
+import type { ConnectionEvents, RedisCommands } from "../redis-commands.ts";
+
+/** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
+export interface ConnectionState {
+  readonly status?: string;
+  readonly isReady?: boolean;
+  on?(event: "ready" | "reconnecting", listener: (delayMs?: unknown) => void): unknown;
+}
+
+/** Calls do not wait for a client that reconnects later than this. By default, ioredis begins after 50 to 250 ms. */
+const MAX_RECONNECT_DELAY_MS = 250;
+
+/** Pools and Clusters of redis emit no event when they are ready, so they are pinged until they answer. */
+const PING_AGAIN_MS = 25;
+/** The pings end before the store's timeout does, so that their error can give the reason. */
+const MAX_PING_RETRIES = 30;
+
+/** @param findWarnings is called for each store that begins to watch. */
+export function followConnection(
+  client: ConnectionState,
+  findWarnings: () => Warning[],
+): Pick<RedisCommands, "whenReady" | "watch"> {
+  const isReady = () => client.status === "ready" || client.isReady === true;
+  const watchers = new Set<ConnectionEvents>();
+  let wasReady = isReady();
+  /** Settles with the client's present attempt to connect. It exists only once a store has asked for it. */
+  let attempt: Resolvers<void> | undefined;
+
+  client.on?.("ready", () => {
+    wasReady = true;
+    attempt?.resolve();
+    attempt = undefined;
+  });
+  // A client emits this event both after a lost connection and after a failed attempt.
+  client.on?.("reconnecting", (delayMs) => {
+    const message = "the application's client has no connection; its error event has the reason";
+    const isSoon = typeof delayMs !== "number" || delayMs <= MAX_RECONNECT_DELAY_MS;
+    if (!wasReady) {
+      attempt?.reject(new Error(message));
+      attempt = undefined;
+    } else if (isSoon) for (const { lost } of watchers) lost();
+    wasReady = false;
+  });
+
+  async function pingUntilReady(
+    ping: () => Promise<void>,
+    connected: Promise<void>,
+  ): Promise<void> {
+    for (let retries = 0; ; retries += 1) {
+      try {
+        return await ping();
+      } catch (error) {
+        if (isReady() || retries === MAX_PING_RETRIES) throw error;
+      }
+      await waitAtMost(PING_AGAIN_MS, systemTimer, connected);
+      if (isReady()) return;
+    }
+  }
+
+  return {
+    async whenReady(ping) {
+      attempt ??= withResolvers();
+      const connected = attempt.promise;
+      await Promise.race([pingUntilReady(ping, connected), connected]);
+    },
+    watch(events) {
+      watchers.add(events);
+      for (const warning of findWarnings()) events.onWarning(warning);
+      return () => watchers.delete(events);
+    },
+  };
+}

@@ -1,0 +1,55 @@
+// Warns once if Redis is set up in a way that loses counts.
+
+import type { Clock } from "../../../ports/clock.ts";
+import type { Warning } from "../../../ports/telemetry.ts";
+import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";
+import type { RedisCommands } from "../redis-commands.ts";
+
+/** A script, because twemproxy closes the connection on INFO. A section is empty if the user may not call that. */
+const INFO = `
+local text = ''
+for _, section in ipairs(ARGV) do
+  local info = redis.pcall('INFO', section)
+  if type(info) == 'string' then text = text .. info end
+end
+return text`;
+
+const ACTIVE_REPLICA: Warning = {
+  code: "TIDEGATE_REDIS_ACTIVE_ACTIVE",
+  message:
+    "Redis has the role active-replica, but Tidegate does not support active-active replication: an old count from " +
+    "one server overwrites a newer one on the other, so keys get several times their limit. Use one primary for " +
+    "all nodes, or a separate Redis in each region.",
+};
+
+/** Returns sections of INFO from the server that has a key. */
+export async function readInfo(commands: RedisCommands, key: string, ...sections: string[]) {
+  return String(await commands.send(key, ["EVAL", INFO, "1", key, ...sections], CALL_TIMEOUT_MS));
+}
+
+/** Inspects the server that has a key. Returns the round trip in milliseconds; undefined if the call fails. */
+export type InspectServer = (key: string) => Promise<number | undefined>;
+
+export function createInspector(
+  commands: RedisCommands,
+  clock: Clock,
+  warn: (warning: Warning) => void,
+): InspectServer {
+  const reported = new Set<string>();
+  const warnOnce = (warning: Warning) => {
+    if (!reported.has(warning.message)) warn(warning);
+    reported.add(warning.message);
+  };
+  return async (key) => {
+    const sentAt = clock.now();
+    const info = await readInfo(commands, key, "memory", "replication").catch(() => undefined);
+    if (info === undefined) return undefined;
+    const policy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
+    const message =
+      `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
+      "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
+    if (policy !== "noeviction") warnOnce({ code: "TIDEGATE_REDIS_EVICTS", message });
+    if (/^role:active-replica/m.test(info)) warnOnce(ACTIVE_REPLICA);
+    return Math.ceil((clock.now() - sentAt) / 1_000);
+  };
+}

@@ -1,0 +1,222 @@
+// The circuits of a store: one for each node and timeout, independent of each other and limited in number.
+
+import assert from "node:assert/strict";
+import { type CircuitChange, fixedWindow } from "tidegate";
+import type { Scheduler } from "tidegate/internal";
+import { test } from "vitest";
+import { Circuits } from "../../../../src/coordination/central/breaker/circuits.ts";
+import { createPolicy } from "../../../../src/policy/policy.ts";
+import { createFaultyStore } from "../../../support/faulty-store.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { createManualScheduler } from "../../../support/manual-scheduler.ts";
+import { createManualTimer, settled } from "../../../support/manual-timer.ts";
+
+const policyOf = (timeout: string) => {
+  return createPolicy("api", { limits: [fixedWindow({ limit: 1, window: "1m" })], timeout });
+};
+const policy = policyOf("50ms");
+
+const ofTicks: Scheduler = { afterTick: (work) => void setImmediate(work) };
+
+function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const store = createFaultyStore(clock, { cluster });
+  const changes: CircuitChange[] = [];
+  const circuits = new Circuits({
+    store,
+    clock,
+    timer,
+    scheduler,
+    random: { next: () => 0 },
+    telemetry: { onCircuitChange: (change) => void changes.push(change) },
+  });
+  /** Opens the circuit of a key. */
+  const open = (key: string, one = policy) => {
+    const circuit = circuits.of(one, key);
+    for (let time = 0; time < 5; time += 1) circuit.failed(circuit.generation, "gone");
+    return circuit;
+  };
+  return { circuits, clock, timer, store, changes, open };
+}
+
+test("a store with one node has one circuit for each timeout", () => {
+  const { circuits, open } = createTestCircuits();
+  const circuit = circuits.of(policy, "a");
+  assert.equal(circuits.of(policy, "b"), circuit);
+  assert.equal(circuits.of(policyOf("50ms"), "a"), circuit, "the timeout counts, not the policy");
+  const slow = circuits.of(policyOf("1s"), "a");
+  assert.notEqual(slow, circuit);
+  assert.equal(circuits.of(policy, "a", 1_000), slow, "by the timeout that is given");
+  assert.equal(circuits.of(policy, "a"), circuit);
+  open("a");
+  assert.deepEqual([circuit.state, slow.state], ["open", "closed"]);
+});
+
+test("an unavailable node leaves the circuits of the others closed", () => {
+  const { circuits, open, changes } = createTestCircuits({ cluster: true });
+  const stateOf = (key: string) => circuits.of(policy, key).state;
+  assert.deepEqual([stateOf("a1"), stateOf("b1")], ["closed", "closed"]);
+  open("a1");
+  assert.deepEqual([stateOf("a2"), stateOf("b2")], ["open", "closed"]);
+  assert.deepEqual(changes, [{ node: "a", timeoutMs: 50, state: "open", reason: "gone" }]);
+});
+
+test("all circuits are open only if there is at least one and none is closed", async () => {
+  const { circuits, open, timer, store } = createTestCircuits({ cluster: true });
+  assert.equal(circuits.down !== undefined, false, "there are none");
+  circuits.of(policy, "b");
+  open("a");
+  assert.equal(circuits.down !== undefined, false);
+  open("b");
+  assert.equal(circuits.down !== undefined, true);
+  store.set("hung");
+  await timer.advanceMs(50);
+  assert.equal(circuits.down !== undefined, true, "half-open is not closed");
+  store.thaw();
+  await settled();
+  assert.equal(circuits.down !== undefined, false);
+});
+
+test("a probe is sent to the node itself, and fails at its timeout", async () => {
+  const { open, timer, store, changes } = createTestCircuits({ cluster: true });
+  store.set("hung");
+  open("a");
+  await timer.advanceMs(50);
+  assert.deepEqual(store.calls, ["ping:a"]);
+  await timer.advanceMs(50);
+  assert.deepEqual(changes.slice(1), [
+    { node: "a", timeoutMs: 50, state: "half-open", reason: undefined },
+    { node: "a", timeoutMs: 50, state: "open", reason: "gone" },
+  ]);
+  assert.equal(timer.size, 1, "the next probe");
+  store.thaw();
+  await settled();
+  assert.equal(changes.at(-1)?.state, "open", "an answer after its time closes nothing");
+  store.set("up");
+  await timer.advanceMs(100);
+  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+});
+
+test("a probe's answer that arrived within the timeout counts, even after a pause of the process", async () => {
+  const scheduler = createManualScheduler();
+  const { open, timer, store, changes } = createTestCircuits({ scheduler });
+  store.set("hung");
+  open("a");
+  await timer.advanceMs(100);
+  store.thaw();
+  await settled();
+  scheduler.endTick();
+  await settled();
+  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+});
+
+test("trap 8: unanswered probes are bounded, and an answer to one allows the next", async () => {
+  const { open, timer, store, changes } = createTestCircuits();
+  store.set("hung");
+  open("a");
+  await timer.advanceMs(10_000);
+  assert.equal(store.hanging, 8);
+  assert.equal(changes.at(-1)?.reason, "no answer to 8 probes yet");
+  await timer.advanceMs(3_600_000);
+  const { hanging } = store;
+  assert.ok(hanging <= 8 + 240, `after each of which 59 are left out, 250 ms apart: ${hanging}`);
+  assert.ok(timer.size <= 1, `${timer.size}`);
+  store.set("up");
+  store.lose();
+  await timer.advanceMs(500);
+  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+});
+
+test("the error names the unavailable node and the time of the next probe", () => {
+  const cluster = createTestCircuits({ cluster: true });
+  cluster.open("a");
+  assert.deepEqual(
+    { ...cluster.circuits.of(policy, "a").openError() },
+    {
+      name: "TidegateError",
+      code: "STORE_UNAVAILABLE",
+      transient: true,
+      field: undefined,
+      problem: undefined,
+    },
+  );
+  assert.equal(
+    cluster.circuits.of(policy, "a").openError().message,
+    "the store's node a is unavailable (gone); next probe in at most 50 ms",
+  );
+  const single = createTestCircuits();
+  single.open("a");
+  assert.equal(
+    single.circuits.of(policy, "a").openError().message,
+    "the store is unavailable (gone); next probe in at most 50 ms",
+  );
+});
+
+test("the error reports a probe in flight", async () => {
+  const { circuits, open, store, timer } = createTestCircuits();
+  store.set("hung");
+  open("a");
+  await timer.advanceMs(50);
+  assert.equal(
+    circuits.down?.openError().message,
+    "the store is unavailable (gone); probe in flight",
+  );
+});
+
+test("stop() ends all timers, including that of a probe in flight, whose result is ignored", async () => {
+  for (const end of ["thaw", "lose", undefined] as const) {
+    const { circuits, open, timer, store, changes } = createTestCircuits({ cluster: true });
+    store.set("hung");
+    open("a");
+    await timer.advanceMs(50);
+    open("b");
+    assert.deepEqual([store.hanging, timer.size], [1, 2]);
+    circuits.stop();
+    await settled();
+    assert.equal(timer.size, 0);
+    const told = changes.length;
+    if (end !== undefined) store[end]();
+    await timer.advanceMs(10_000);
+    assert.deepEqual([timer.size, changes.length], [0, told]);
+  }
+});
+
+test("a call that opens a circuit after stop() starts no probes", () => {
+  const { circuits, open, timer } = createTestCircuits({ cluster: true });
+  circuits.stop();
+  assert.equal(open("a").state, "closed");
+  assert.equal(timer.size, 0);
+});
+
+/** Opens circuits to this many nodes, with names of one letter. */
+function fill({ circuits }: ReturnType<typeof createTestCircuits>, count: number, from = 0) {
+  const keys = Array.from({ length: count }, (_, index) => String.fromCharCode(256 + from + index));
+  return keys.map((key) => circuits.of(policy, key));
+}
+
+test("trap 8: of 10,000 circuits, the closed ones are dropped and stopped", () => {
+  const one = createTestCircuits({ cluster: true });
+  const circuit = one.circuits.of(policy, "a");
+  const open = one.open("b");
+  const all = fill(one, 9_998);
+  assert.equal(fill(one, 1)[0], all[0], "there is room for them");
+  one.circuits.of(policy, "c");
+  assert.notEqual(fill(one, 1)[0], all[0]);
+  assert.notEqual(one.circuits.of(policy, "a"), circuit);
+  assert.equal(one.circuits.of(policy, "b"), open, "which is still probed");
+  for (let time = 0; time < 9; time += 1) circuit.failed(circuit.generation, "late");
+  assert.equal(one.timer.size, 1, "one that nobody knows any more probes nothing");
+});
+
+test("trap 8: if all of 10,000 circuits are open, the oldest is dropped and no longer probed", () => {
+  const one = createTestCircuits({ cluster: true });
+  const all = fill(one, 10_000);
+  for (const circuit of all) {
+    for (let time = 0; time < 5; time += 1) circuit.failed(circuit.generation, "gone");
+  }
+  assert.equal(one.timer.size, 10_000);
+  fill(one, 5, 10_000);
+  assert.equal(one.timer.size, 9_999, "the four others are closed and make room for each other");
+  assert.equal(fill(one, 1, 1)[0], all[1]);
+});

@@ -1,0 +1,89 @@
+// A degraded answer shows as one, even if it is a part of another, and its reason is logged.
+
+import assert from "node:assert/strict";
+import { fixedWindow } from "tidegate";
+import { test } from "vitest";
+import { denialProblem } from "../../../../src/middleware/core/problem-details.ts";
+import { createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
+
+const policies = {
+  ...POLICIES,
+  shadow: { limits, onStoreFailure: "deny", shadow: true },
+  // The larger limit, so that the store is asked first.
+  own: { limits: [fixedWindow({ limit: 100, window: "1h" })], coordination: "local" },
+  hybrid: { limits, coordination: "hybrid", timeout: 50 },
+} as const;
+
+for (const [policy, source, allowed] of [
+  ["allow", "fail-open", true],
+  ["local", "fallback", true],
+  ["deny", "fail-closed", false],
+  ["shadow", "fail-open", true],
+] as const) {
+  test(`a request with a part in memory and a part "${policy}" on a dead store is ${source}`, async () => {
+    const { limiter, goDown } = createGuardedLimiter(policies);
+    await goDown();
+    const ways = {
+      together: (key: string) =>
+        limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
+      reserve: (key: string) =>
+        limiter.reserve([policy, "own"].map((one) => ({ policy: one, key }))),
+    };
+    for (const [key, ask] of Object.entries(ways)) {
+      const first = (await ask(key))!;
+      assert.deepEqual([first.allowed, first.source], [allowed, source], key);
+      await limiter.check({ policy: "own", key, cost: allowed ? 99 : 100 });
+      const denied = (await ask(key))!;
+      // A shadow policy goes last, so the denial does not need its store.
+      const deniedBy = policy === "shadow" ? "local" : source;
+      assert.deepEqual([denied.allowed, denied.source], [false, deniedBy], `${key}, denied`);
+      assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
+    }
+    await limiter.close();
+  });
+}
+
+for (const policy of ["opener", "hybrid"]) {
+  test(`the error that arrives after the timeout is the reason in the log: ${policy}`, async () => {
+    const { limiter, store, timer, warnings, changes } = createGuardedLimiter(policies);
+    store.set("hung");
+    const asked = limiter.check({ policy, key: "k" });
+    await timer.advanceMs(100);
+    assert.equal((await asked).source, "fail-open");
+    store.lose();
+    store.set("up");
+    await timer.advanceMs(1_500);
+    assert.deepEqual(changes, []);
+    assert.deepEqual(
+      warnings.map(({ code }) => code),
+      ["TIDEGATE_STORE_FAILED"],
+    );
+    assert.match(warnings[0]!.message, /Redis gave no answer: test/);
+    await limiter.close();
+  });
+}
+
+test("failures are reported every ten seconds at most, and the last ones on close", async () => {
+  const { limiter, store, timer, warnings } = createGuardedLimiter(policies);
+  for (let second = 0; second < 15; second += 1) {
+    for (const mode of ["down", "up", "up", "up"] as const) {
+      store.set(mode);
+      await limiter.check({ policy: "opener", key: "k" });
+      await timer.advanceMs(250);
+    }
+  }
+  await limiter.close();
+  assert.deepEqual(
+    warnings.map(({ message }) => Number.parseInt(message, 10)),
+    [2, 10, 3],
+  );
+});
+
+test("failures that open the circuit are reported by the circuit alone", async () => {
+  const { limiter, timer, warnings, goDown, comeBack } = createGuardedLimiter(policies);
+  await goDown();
+  await comeBack();
+  await timer.advanceMs(20_000);
+  await limiter.close();
+  assert.deepEqual(warnings, []);
+});

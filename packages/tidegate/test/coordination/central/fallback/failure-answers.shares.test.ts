@@ -1,0 +1,183 @@
+// Nodes that decide by their share while the store is down. For every limit and load, all of them together allow at
+// most the limit, plus one unit for each node. Units that the store allows come on top.
+
+import assert from "node:assert/strict";
+import { fixedWindow, type Limit } from "tidegate";
+import { InMemory } from "tidegate/internal";
+import { fc } from "tidegate-test-support/fast-check";
+import { sized } from "tidegate-test-support/size";
+import { test } from "vitest";
+import { FailureAnswers } from "../../../../src/coordination/central/fallback/failure-answers.ts";
+import { createPolicy } from "../../../../src/policy/policy.ts";
+import { ALGORITHMS, limitArbitraries } from "../../../support/any-limit.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { settled } from "../../../support/manual-timer.ts";
+import { numbersOf } from "../../../support/numbers-of.ts";
+import {
+  type Burst,
+  costOf,
+  instantOf,
+  START_US,
+  trafficArbitrary,
+} from "../../../support/traffic.ts";
+import { createGuardedLimiter } from "../guarded-limiter.ts";
+
+/** Returns the most units that a limit may allow between two instants, both included. */
+function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return (
+        units +
+        Math.floor(((toUs - fromUs) * numbersOf(limit).units) / numbersOf(limit).periodUs) +
+        1
+      );
+    case "calendar-window": {
+      let windows = 1;
+      for (let at = fromUs; ; windows += 1) {
+        at = numbersOf(limit).calendar.boundariesAround(at)[2]!;
+        if (at > toUs) return units * windows;
+      }
+    }
+    case "fixed-window":
+    case "sliding-window": {
+      const windowOf = (us: number) => Math.floor(us / numbersOf(limit).windowUs);
+      return units * (windowOf(toUs) - windowOf(fromUs) + 1);
+    }
+    default:
+      return units * (Math.floor((toUs - fromUs) / numbersOf(limit).windowUs) + 1);
+  }
+}
+
+/** Sends a history to the nodes in turn. Returns all allowed requests together. */
+function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
+  const clock = createManualClock(START_US);
+  const policy = createPolicy("api", { limits: [limit], onStoreFailure: "share" });
+  const answers = Array.from({ length: nodes }, () => {
+    return new FailureAnswers(new InMemory({ clock }), clock, () => nodes);
+  });
+  let allowed = 0;
+  let asked = first;
+  const ask = (cost: number) => {
+    asked += 1;
+    const own = answers[asked % nodes]!;
+    const parts = [{ policy, key: "k", cost }];
+    const permit = policy.hasPermits ? { permit: `p${asked}` } : {};
+    if (own.take({ kind: "take", parts, ...permit }, 0).done) allowed += cost;
+  };
+  for (const burst of traffic) {
+    clock.setUs(instantOf(burst, limit, clock.now()));
+    const cost = costOf(burst, limit);
+    // Each node gets the full cost of a burst, and also its whole share in single units.
+    // Costs above a share have a bound of their own, in failure-answers.large-costs.slow.test.ts.
+    const ofNode = Math.min(
+      Math.ceil(cost / nodes),
+      Math.max(Math.floor(policy.maxCost / nodes), 1),
+    );
+    for (let time = 0; time < burst.times * nodes; time += 1) ask(ofNode);
+    for (let time = 0; time < Math.min(numbersOf(limit).limit, 12) + nodes; time += 1) ask(1);
+  }
+  return { allowed, endUs: clock.now() };
+}
+
+for (const name of ALGORITHMS) {
+  test(`${name}: 1 to 10 nodes together keep the limit, or one unit for each node`, async () => {
+    const arbitrary = fc.tuple(
+      limitArbitraries(false)[name],
+      fc.integer({ min: 1, max: 10 }),
+      trafficArbitrary,
+      fc.nat({ max: 9 }),
+    );
+    await fc.assert(
+      fc.property(arbitrary, ([limit, nodes, traffic, first]) => {
+        const { allowed, endUs } = allowedBy(limit, nodes, traffic.slice(0, 8), first);
+        // In each window or refill. If there are more nodes than units, each node has one.
+        const units = Math.max(numbersOf(limit).limit, nodes);
+        const max = maxOf(limit, units, START_US, endUs) + nodes;
+        assert.ok(allowed <= max, `${allowed} of ${max}`);
+      }),
+      { numRuns: sized(60, 15) },
+    );
+  });
+}
+
+test("limiters use the last count of nodes that the store returned, exactly", async () => {
+  for (let nodes = 1; nodes <= 10; nodes += 1) {
+    const policies = {
+      api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" },
+    } as const;
+    let passed = 0;
+    for (let node = 0; node < nodes; node += 1) {
+      const one = createGuardedLimiter(policies, { nodes });
+      await settled();
+      await one.goDown("api", "other");
+      for (let time = 0; time < 30; time += 1) {
+        const { allowed, source } = await one.limiter.check({ policy: "api", key: "k" });
+        assert.equal(source, "fallback");
+        if (allowed) passed += 1;
+      }
+    }
+    assert.equal(passed, Math.floor(23 / nodes) * nodes, `${nodes} nodes`);
+  }
+});
+
+test("a node that started during the outage has the expected share", async () => {
+  const one = createGuardedLimiter(
+    { api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" } },
+    { expectedNodes: 4, mode: "down" },
+  );
+  await settled();
+  const decision = await one.limiter.check({ policy: "api", key: "k" });
+  assert.deepEqual([decision.limit, decision.remaining], [5, 4]);
+});
+
+/** The rows of docs/failures.md. A step has the number of connected nodes, and how many of them are then cut off. */
+const OUTAGES = [
+  { name: "one of two nodes", nodes: 2, steps: [[2, 1]], max: 1.5 },
+  { name: "two of three nodes", nodes: 3, steps: [[3, 2]], max: 1 + 2 / 3 },
+  { name: "all nodes", nodes: 3, steps: [[3, 3]], max: 2 },
+  {
+    name: "one node after another",
+    nodes: 3,
+    steps: [
+      [3, 1],
+      [2, 1],
+      [1, 1],
+    ],
+    max: 1 + 1 / 3 + 1 / 2 + 1,
+  },
+] as const;
+
+for (const { name, nodes, steps, max } of OUTAGES) {
+  test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
+    const limits = [fixedWindow({ limit: 60, window: "1h" })];
+    const policies = { api: { limits, onStoreFailure: "share" } } as const;
+    const shared = new InMemory({ clock: createManualClock() });
+    const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
+    for (const { store } of all) {
+      // The node's own store only decides whether the call fails.
+      store.check = async (part) => {
+        await store.peek(part);
+        return shared.check(part);
+      };
+    }
+    let allowed = 0;
+    const flood = async () => {
+      for (let time = 0; time < 70 * nodes; time += 1)
+        if ((await all[time % nodes]!.limiter.check({ policy: "api", key: "k" })).allowed)
+          allowed += 1;
+    };
+    // Exactly the limit: a node would remember a denial of the store.
+    for (; allowed < 60; allowed += 1) await all[0]!.limiter.check({ policy: "api", key: "k" });
+    const connected = [...all];
+    for (const [reported, cut] of steps) {
+      for (const one of connected) {
+        one.store.nodes = reported;
+        for (let second = 0; second < 10; second += 1) await one.timer.advanceMs(1_000);
+      }
+      for (const one of connected.splice(0, cut)) await one.goDown("api", "other");
+    }
+    await flood();
+    assert.equal(allowed, Math.round(60 * max));
+  });
+}

@@ -1,0 +1,248 @@
+// The count of the nodes that share a store: how often each announces itself, and the count during an outage.
+
+import assert from "node:assert/strict";
+import { test } from "vitest";
+import { LiveNodes } from "../../../../src/coordination/central/nodes/live-nodes.ts";
+import type { NodeCount } from "../../../../src/coordination/central/nodes/node-count.ts";
+import { createFaultyStore } from "../../../support/faulty-store.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { createManualTimer, settled } from "../../../support/manual-timer.ts";
+
+function createTestNodes({ random = 0, expected = 4 } = {}) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const store = createFaultyStore(clock);
+  const state = { down: false };
+  const nodes = new LiveNodes({
+    store,
+    clock,
+    timer,
+    scheduler: { afterTick: setImmediate },
+    member: { id: "me", policies: new Map() },
+    random: { next: () => random },
+  });
+  const isDown = () => state.down;
+  let count: NodeCount | undefined;
+  const calls = {
+    start() {
+      count = nodes.join("api", expected, isDown);
+    },
+    stop: () => nodes.leave("api", isDown),
+    get count() {
+      return count!.value;
+    },
+    certainAt: (now: number) => (count!.isCertain(now) ? count!.value : undefined),
+  };
+  return { nodes: calls, clock, timer, store, state };
+}
+
+test("returns the expected count, and then the store's", async () => {
+  const { nodes, timer, store } = createTestNodes();
+  store.nodes = 7;
+  nodes.start();
+  assert.equal(nodes.count, 4);
+  await settled();
+  assert.deepEqual([nodes.count, store.announced], [7, [["me", 5_000]]]);
+  store.nodes = 8;
+  await timer.advanceMs(750);
+  assert.equal(nodes.count, 8);
+});
+
+test("registers every second, with jitter down to three quarters", async () => {
+  for (const [random, pauseMs] of [
+    [0, 750],
+    [0.5, 875],
+    [1, 1_000],
+  ] as const) {
+    const { nodes, timer, store } = createTestNodes({ random });
+    nodes.start();
+    await settled();
+    for (let time = 1; time <= 5; time += 1) {
+      await timer.advanceMs(pauseMs - 1);
+      assert.equal(store.announced.length, time);
+      await timer.advanceMs(1);
+      assert.equal(store.announced.length, time + 1);
+    }
+  }
+});
+
+test("starts once, when the first policy needs it", async () => {
+  const { nodes, timer, store } = createTestNodes();
+  await timer.advanceMs(10_000);
+  assert.deepEqual([store.calls.length, timer.size], [0, 0]);
+  for (let time = 0; time < 5; time += 1) nodes.start();
+  await settled();
+  assert.deepEqual([store.calls.length, timer.size], [1, 1]);
+});
+
+test("an unanswered registration is abandoned after a while, and the next one is sent", async () => {
+  const { nodes, timer, store } = createTestNodes();
+  nodes.start();
+  await settled();
+  store.set("hung");
+  await timer.advanceMs(30_000);
+  assert.equal(store.calls.length, 2, "what a client may keep is not many");
+  store.set("up");
+  store.nodes = 9;
+  await timer.advanceMs(1_500);
+  assert.deepEqual([nodes.count, store.calls.length], [9, 3]);
+  store.set("hung");
+  await timer.advanceMs(750);
+  nodes.stop();
+  assert.equal(timer.size, 0);
+});
+
+test("keeps the last count while the store is unavailable, and does not call it", async () => {
+  const { nodes, timer, store, state } = createTestNodes();
+  store.nodes = 7;
+  nodes.start();
+  await settled();
+  state.down = true;
+  store.nodes = 2;
+  await timer.advanceMs(60_000);
+  assert.deepEqual([nodes.count, store.calls.length, timer.size], [7, 1, 1]);
+  state.down = false;
+  await timer.advanceMs(4_500);
+  assert.equal(nodes.count, 7, "they may have been cut off, and not gone");
+  await timer.advanceMs(750);
+  assert.equal(nodes.count, 2);
+});
+
+test("keeps the last count if a call fails or returns none, and continues with the next", async () => {
+  const { nodes, timer, store } = createTestNodes({ expected: 1 });
+  nodes.start();
+  await settled();
+  assert.equal(nodes.count, 1);
+  store.set("down");
+  await timer.advanceMs(3_000);
+  assert.equal(nodes.count, 1);
+  store.set("up");
+  for (const wrong of [0, Number.NaN, -1]) {
+    store.nodes = wrong;
+    await timer.advanceMs(750);
+    assert.equal(nodes.count, 1, `${wrong}`);
+  }
+  store.nodes = 3;
+  await timer.advanceMs(750);
+  assert.equal(nodes.count, 3);
+});
+
+test("a hanging call is the only one, and the next follows when it ends", async () => {
+  const { nodes, timer, store } = createTestNodes();
+  store.set("hung");
+  nodes.start();
+  await timer.advanceMs(29_999);
+  assert.deepEqual([store.hanging, timer.size], [1, 1]);
+  store.set("up");
+  store.lose();
+  await timer.advanceMs(750);
+  assert.equal(store.announced.length, 1);
+});
+
+test("a late answer counts from the time of its request, because more nodes may have registered since", async () => {
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  nodes.start();
+  await timer.advanceMs(2_250);
+  assert.equal(nodes.certainAt(clock.now()), 1);
+  store.set("hung");
+  await timer.advanceMs(750);
+  assert.equal(store.hanging, 1);
+  await timer.advanceMs(1_200);
+  store.thaw();
+  await settled();
+  assert.equal(nodes.certainAt(clock.now()), 1, "its question is 1.2 s old");
+  await timer.advanceMs(799);
+  assert.equal(nodes.certainAt(clock.now()), 1);
+  await timer.advanceMs(1);
+  assert.equal(
+    nodes.certainAt(clock.now()),
+    undefined,
+    "a newcomer may be certain by now, and is not in it",
+  );
+});
+
+test("a new node is certain two seconds after its first answer, however late that was", async () => {
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  store.set("hung");
+  nodes.start();
+  await timer.advanceMs(1_500);
+  store.set("up");
+  store.thaw();
+
+  await timer.advanceMs(1_999);
+  assert.equal(nodes.certainAt(clock.now()), undefined);
+
+  await timer.advanceMs(1);
+  assert.equal(nodes.certainAt(clock.now()), 1);
+});
+
+test("after an outage, one answer makes the count certain, and does not lower it", async () => {
+  const { nodes, clock, timer, store, state } = createTestNodes();
+  store.nodes = 7;
+  nodes.start();
+  await timer.advanceMs(3_000);
+  state.down = true;
+  await timer.advanceMs(6_000);
+  assert.equal(nodes.certainAt(clock.now()), undefined);
+
+  state.down = false;
+  store.nodes = 1;
+  await timer.advanceMs(750);
+
+  assert.equal(nodes.certainAt(clock.now()), 7);
+});
+
+test("the count stays certain while each answer takes almost a second", async () => {
+  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  const announce = store.announce.bind(store);
+  store.announce = async (...announcement) => {
+    await new Promise<void>((resolve) => timer.after(950, resolve));
+    return announce(...announcement);
+  };
+  nodes.start();
+  await timer.advanceMs(3_000);
+
+  for (let passedMs = 0; passedMs < 5_000; passedMs += 50) {
+    assert.equal(nodes.certainAt(clock.now()), 1, `after ${passedMs} ms`);
+    await timer.advanceMs(50);
+  }
+});
+
+test("stop() unregisters once, and ends the timer", async () => {
+  const { nodes, timer, store } = createTestNodes();
+  nodes.start();
+  await settled();
+  nodes.stop();
+  await timer.advanceMs(60_000);
+  assert.deepEqual(store.announced, [
+    ["me", 5_000],
+    ["me", 0],
+  ]);
+  assert.equal(timer.size, 0);
+});
+
+test("stop() during a call leaves no timer and no unhandled error, however the call ends", async () => {
+  for (const end of ["thaw", "lose"] as const) {
+    const { nodes, timer, store } = createTestNodes();
+    store.set("hung");
+    nodes.start();
+    await settled();
+    nodes.stop();
+    assert.equal(store.hanging, 2);
+    store[end]();
+    await settled();
+    assert.equal(timer.size, 0);
+  }
+});
+
+test("stop() does not call an unavailable store, or any store if it never started", async () => {
+  const one = createTestNodes();
+  one.nodes.stop();
+  const down = createTestNodes();
+  down.nodes.start();
+  await settled();
+  down.state.down = true;
+  down.nodes.stop();
+  await settled();
+  assert.deepEqual([one.store.announced.length, down.store.announced.length], [0, 1]);
+});

@@ -1,0 +1,204 @@
+// More calls than the store can answer in time: they wait or are denied, and the limits stay in force.
+// These limiters answer within their timeout, as that of the service does.
+
+import assert from "node:assert/strict";
+import { createLimiter, type Decision, type PolicyOptions } from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { assertFloodIsLimited, createPacedStore, FLOOD_LIMIT } from "tidegate-test-support/flood";
+import { test } from "vitest";
+import { OVERLOADED } from "../../../../src/errors.ts";
+import { createWarningTelemetry } from "../../../../src/runtime/warnings.ts";
+import { settled } from "../../../support/manual-timer.ts";
+import { ANSWERS } from "../guarded-limiter.ts";
+import { CALLS, createPacedLimiter, limits, range, tally } from "../paced-limiter.ts";
+
+const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
+  createPacedLimiter(options, { paced, maxQueueMs: 0 });
+
+for (const coordination of ["central", "hybrid"] as const) {
+  for (const onStoreFailure of ANSWERS) {
+    for (const [name, call] of Object.entries(CALLS)) {
+      test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
+        tags:
+          onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")
+            ? "long"
+            : [],
+      }, async () => {
+        const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
+        const ask = async (keys: readonly string[]) => {
+          const decisions = await Promise.all(
+            keys.map((key) => call(limiter, { policy: "api", key })),
+          );
+          return decisions.map(({ allowed }) => allowed);
+        };
+        await assertFloodIsLimited(paced, ask);
+        assert.ok(events.shed > 0);
+        assert.equal(events.opened, 0);
+      });
+    }
+  }
+
+  test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
+    tags: "long",
+  }, async () => {
+    const { check, advanceMs, events } = createPaced({ coordination });
+    const answers: Promise<Decision>[] = [];
+    for (const ms of range(300)) {
+      answers.push(...range(40).map((index) => check(`${ms} ${index}`)));
+      await advanceMs(1);
+    }
+    await advanceMs(100);
+    const { "overload false": shed, ...others } = await tally(answers);
+    assert.deepEqual(Object.keys(others), ["store true"]);
+    // The store can answer half of them, and wastes little of that on calls that are over.
+    assert.ok(shed! > 4_000 && shed! < 6_600, `${shed} were shed`);
+    assert.equal(events.opened, 0);
+  });
+
+  test(`if the store hangs, waiting calls are answered by onStoreFailure (${coordination})`, async () => {
+    const { check, advanceMs, events } = createPaced({ coordination });
+    const answers = range(6_000).map((index) => check(`${index}`));
+    await advanceMs(50, 0);
+    assert.deepEqual(await tally(answers), { "fail-open true": 6_000 });
+    assert.equal(events.shed, 0);
+  });
+}
+
+test("in a Cluster, shed lists take nothing from a common key, and quiet lists pass", async () => {
+  const { paced, limiter, advanceMs } = createPaced({}, createPacedStore({ slots: 2 }));
+  let passed = 0;
+  await assertFloodIsLimited(paced, (keys) =>
+    Promise.all(
+      keys.map(async (key) => {
+        const { allowed } = await CALLS["lists with a common key"]!(limiter, {
+          policy: "api",
+          key,
+        });
+        if (allowed) passed += 1;
+        return allowed;
+      }),
+    ),
+  );
+  const common = limiter.peek({ policy: "all", key: "all" });
+  await advanceMs(50);
+  assert.equal((await common).remaining, 1_000_000 - passed);
+});
+
+test("blocks and cached denials answer at once while calls wait", async () => {
+  const { check, limiter, advanceMs, calls } = createPaced();
+  const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
+  await advanceMs(1);
+  await Promise.all(spent);
+  for (const index of range(5_000)) check(`${index}`);
+  assert.equal(calls.length, 500);
+  const every = (key: string) => limiter.check(["all", "api"].map((policy) => ({ policy, key })));
+  const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
+  assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
+});
+
+test("late answers to a burst are overload, and no outage", async () => {
+  const { check, calls, advanceMs } = createPaced();
+  const answers = range(2_000).flatMap((index) => [check(`${index}`), check("flooder")]);
+  assert.equal(calls.length, 500);
+  await advanceMs(50, 5);
+  assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
+});
+
+test("with a long timeout too, a burst stays below the calls that Redis may have in flight", () => {
+  const { store, clock, timer, calls } = createPacedStore();
+  const limiter = createLimiter({
+    store: wrapStore(store),
+    clock,
+    internal: { timer, maxQueueMs: 0 },
+    policies: { api: { limits, timeout: "1s" } },
+  });
+  for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
+  assert.equal(calls.length, 2_500);
+});
+
+test("a flood of a policy with a long timeout is no outage for one with a short timeout", async () => {
+  const { check, advanceMs, events } = createPaced({ timeout: "1s" });
+  const flood = range(3_000).map((index) => check(`${index}`));
+  const others = range(10).map(() => check("eve", "all"));
+  await advanceMs(200);
+  assert.deepEqual(await tally(flood), { "store true": 3_000 });
+  assert.deepEqual(await tally(others), { "store true": 10 });
+  assert.equal(events.opened, 0);
+});
+
+test("if too many calls wait, those of the busiest key are denied at once", async () => {
+  const { check } = createPaced();
+  const shed: string[] = [];
+  for (const index of range(15_000)) {
+    check(index % 4 === 0 ? `${index}` : "flooder").then(
+      ({ key, source, allowed, retryAfterMs }) => {
+        shed.push(`${key} ${source} ${allowed} ${retryAfterMs}`);
+      },
+    );
+  }
+  await settled();
+  // 500 are in flight, and 10,000 may wait.
+  assert.equal(shed.length, 15_000 - 500 - 10_000);
+  assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
+});
+
+test("a call beyond the store's own bound is denied too", async () => {
+  const { check, store } = createPaced();
+  store.check = () => Promise.reject(OVERLOADED);
+  assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
+});
+
+test("a shed list is denied under the key with the smallest limit", async () => {
+  const { limiter, store } = createPaced();
+  store.run = () => Promise.reject(OVERLOADED);
+  const { policy, key } = await CALLS["lists with a common key"]!(limiter, {
+    policy: "api",
+    key: "ann",
+  });
+  assert.deepEqual([policy, key], ["api", "ann"]);
+});
+
+test("a shadow policy allows the calls that are shed", async () => {
+  const { check, advanceMs } = createPaced({ shadow: true });
+  const answers = range(2_000).map(() => check("flooder"));
+  await advanceMs(50);
+  assert.deepEqual(Object.keys(await tally(answers)), ["store true", "overload true"]);
+});
+
+test("a permit is released although its key is flooded", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const request = { policy: "jobs", key: "flooder" };
+  const first = limiter.reserve(request);
+  await advanceMs(1);
+  const permit = await first;
+  for (const _ of range(5_000)) limiter.reserve(request);
+  const released = limiter.settle(permit);
+  await advanceMs(50);
+  assert.equal((await released).settled, true);
+});
+
+test("a cost that is reported afterwards is charged although its key is flooded", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const request = { policy: "api", key: "flooder" };
+  for (const _ of range(5_000)) limiter.peek(request);
+  const charged = limiter.check({ ...request, cost: 700 }, { chargeDenied: true });
+  await advanceMs(50);
+  assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
+});
+
+test("a change that is shed rejects, and names the overload", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const refunds = Promise.all(range(2_000).map(() => limiter.refund({ policy: "api", key: "a" })));
+  const rejected = assert.rejects(refunds, { code: "STORE_UNAVAILABLE", message: /^overloaded/ });
+  await advanceMs(50);
+  await rejected;
+});
+
+test("without telemetry, overload is a warning every ten seconds", () => {
+  const codes: string[] = [];
+  let nowUs = 0;
+  const clock = { now: () => nowUs, steady: () => nowUs, steppedUs: 0 };
+  const telemetry = createWarningTelemetry(clock, ({ code }) => void codes.push(code));
+  for (nowUs of [0, 9e6, 10e6]) telemetry.shed!();
+  assert.deepEqual(codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_OVERLOADED"]);
+});

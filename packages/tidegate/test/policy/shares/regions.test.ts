@@ -1,0 +1,119 @@
+import { strict as assert } from "node:assert";
+import { wrapStore } from "tidegate/internal";
+import { test } from "vitest";
+import {
+  createLimiter,
+  fixedWindow,
+  type LimiterOptions,
+  slidingWindow,
+  TidegateError,
+  tokenBucket,
+} from "../../../src/index.ts";
+import { partOfLimit } from "../../../src/policy/shares/share.ts";
+import { createFaultyStore } from "../../support/faulty-store.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
+
+const regions = { eu: 3, us: 1 };
+
+function limiterIn(region: string | undefined, options: Partial<LimiterOptions> = {}) {
+  return createLimiter({
+    ...(region === undefined ? {} : { region }),
+    store: wrapStore(createFaultyStore(createManualClock())),
+    policies: {
+      api: {
+        limits: [
+          tokenBucket({ capacity: 100, refill: "10/s" }),
+          fixedWindow({ limit: 10, window: "1m" }),
+        ],
+        overrides: [{ key: "vip", limits: [slidingWindow({ limit: 8, window: "1m" })] }],
+        regions,
+      },
+    },
+    ...options,
+  });
+}
+
+test("each region gets its part of the limits and of the limits in overrides", () => {
+  const parts = (region: string, key?: string) => {
+    return limiterIn(region)
+      .describe("api", key)
+      .limits.map(({ limit }) => limit);
+  };
+  assert.deepEqual(parts("eu"), [75, 7]);
+  assert.deepEqual(parts("us"), [25, 2]);
+  assert.deepEqual(parts("eu", "vip"), [75, 6]);
+  assert.deepEqual(parts("us", "vip"), [25, 2]);
+});
+
+test("each region's bucket refills at exactly its part of the rate", () => {
+  const whole = tokenBucket({ capacity: 100, refill: "10/s" });
+  const part = partOfLimit(numbersOf(whole), 3, 4);
+  assert.equal(part.algorithm, "token-bucket");
+  // Three quarters of 10/s are 7.5/s: 75 units take ten seconds.
+  assert.equal(part.limit, 75);
+  assert.equal(part.windowUs, 10_000_000);
+});
+
+test("a part that is not exact is rounded down", () => {
+  const whole = tokenBucket({ capacity: 1_000_000_000, refill: "4000037/s" });
+  const part = partOfLimit(numbersOf(whole), 997, 1_000);
+  assert.ok(part.algorithm === "token-bucket");
+  const perSecond = (1e6 * part.units) / part.periodUs;
+  assert.ok(perSecond <= 0.997 * 4_000_037 && perSecond > 0.99 * 4_000_037, `${perSecond}/s`);
+  assert.ok(part.limit * part.units < 2 ** 52);
+});
+
+test("rejects invalid regions", () => {
+  const rejected = (make: () => unknown, message: string) => {
+    assert.throws(make, (error) => {
+      return (
+        error instanceof TidegateError &&
+        error.code === "INVALID_OPTION" &&
+        error.message === message
+      );
+    });
+  };
+  const limits = [fixedWindow({ limit: 10, window: "1m" })];
+  rejected(
+    () => limiterIn("asia"),
+    'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got {"eu":3,"us":1}',
+  );
+  rejected(
+    () => limiterIn(undefined),
+    'policies.api.regions must be an object with a weight for the limiter\'s region "", got {"eu":3,"us":1}',
+  );
+  rejected(
+    () => limiterIn("eu", { policies: { api: { limits, regions: { eu: 0 } } } }),
+    "policies.api.regions.eu must be a positive integer, got 0",
+  );
+  rejected(
+    () => createLimiter({ region: "eu", policies: { api: { limits, regions } } }),
+    'policies.api.regions must be left out for coordination "local", which gives each node the whole limit, ' +
+      'got {"eu":3,"us":1}',
+  );
+  rejected(
+    () => createLimiter({ region: "e".repeat(65), policies: { api: { limits } } }),
+    `region must be a name of at most 64 characters, got "${"e".repeat(65)}"`,
+  );
+});
+
+test("a limit that the weights cannot split is reported, wherever it comes from", () => {
+  const daily = (limit: number) => [fixedWindow({ limit, window: "1d" })];
+  const warningsOf = (policy: object, request: object = {}) => {
+    const messages: string[] = [];
+    const limiter = limiterIn("eu", {
+      policies: { api: { regions: { eu: 6, us: 3, asia: 1 }, limits: daily(105), ...policy } },
+      telemetry: { onWarning: ({ message }) => void messages.push(message) },
+    });
+    for (const _ of [1, 2]) limiter.checkNow({ policy: "api", key: "k", ...request });
+    return messages.map((message) => / of \d+: [^.]*/.exec(message)?.[0]);
+  };
+  const tooMany = [" of 1: they allow 1 + 1 + 1 = 3"];
+  assert.deepEqual(warningsOf({}), []);
+  assert.deepEqual(warningsOf({ limits: daily(1) }), tooMany);
+  assert.deepEqual(warningsOf({ limits: daily(6) }), [" of 6: they allow 3 + 1 + 1 = 5"]);
+  assert.deepEqual(warningsOf({ plans: { free: daily(1) } }), tooMany);
+  assert.deepEqual(warningsOf({ overrides: [{ key: "k", limits: daily(1) }] }), tooMany);
+  assert.deepEqual(warningsOf({}, { limits: daily(1) }), tooMany);
+});

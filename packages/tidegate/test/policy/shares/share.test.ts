@@ -1,0 +1,126 @@
+// A node's share of a limit, for every algorithm. All shares together never exceed the limit.
+
+import assert from "node:assert/strict";
+import {
+  calendarWindow,
+  concurrency,
+  fixedWindow,
+  type Limit,
+  leakyBucket,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { InMemory } from "tidegate/internal";
+import { fc } from "tidegate-test-support/fast-check";
+import { test } from "vitest";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { shareOfPolicy } from "../../../src/policy/shares/node-share.ts";
+import { partOfLimit } from "../../../src/policy/shares/share.ts";
+import { hardLimit } from "../../support/any-limit.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
+
+const nodesArbitrary = fc.integer({ min: 1, max: 10 });
+
+const shareOfLimit = (limit: Limit, nodes: number) => partOfLimit(numbersOf(limit), 1, nodes);
+
+test("units are divided and rounded down to at least 1; window, ttl and name stay", () => {
+  const table: [limit: Limit, nodes: number, units: number][] = [
+    [fixedWindow({ limit: 10, window: "1m", name: "a" }), 1, 10],
+    [fixedWindow({ limit: 10, window: "1m", name: "a" }), 3, 3],
+    [slidingWindow({ limit: 10, window: "1m", soft: true }), 10, 1],
+    [slidingLog({ limit: 10, window: "1m" }), 11, 1],
+    [calendarWindow({ limit: 1_000, per: "month", timeZone: "Europe/Berlin" }), 7, 142],
+    [concurrency({ limit: 5, ttl: "30s" }), 2, 2],
+  ];
+  for (const [limit, nodes, units] of table) {
+    assert.deepEqual(shareOfLimit(limit, nodes), { ...numbersOf(limit), limit: units });
+  }
+});
+
+test("the refill rate of a bucket is divided exactly, even if its capacity cannot be", () => {
+  const rateOf = (limit: ReturnType<typeof shareOfLimit>) => {
+    assert.ok("periodUs" in limit);
+    return { limit: limit.limit, unitUs: limit.periodUs / limit.units };
+  };
+  const bucket = tokenBucket({ capacity: 100, refill: "10/s", name: "b", soft: true });
+  assert.deepEqual(rateOf(shareOfLimit(bucket, 4)), { limit: 25, unitUs: 400_000 });
+  assert.deepEqual(rateOf(shareOfLimit(bucket, 200)), { limit: 1, unitUs: 20_000_000 });
+  const { algorithm, name, soft } = shareOfLimit(bucket, 4);
+  assert.deepEqual({ algorithm, name, soft }, { algorithm: "token-bucket", name: "b", soft: true });
+  const queue = shareOfLimit(leakyBucket({ rate: "3/s", queue: 9 }), 3);
+  assert.deepEqual(rateOf(queue), { limit: 3, unitUs: 1_000_000 });
+  assert.equal(queue.algorithm, "leaky-bucket");
+});
+
+test("a bucket that fills slowly has a share that is exact in a double", () => {
+  const bucket = tokenBucket({ capacity: 1, refill: "1/30d" });
+  const share = shareOfLimit(bucket, 10_000);
+  assert.equal(share.limit, 1);
+  assert.ok(Number.isSafeInteger(share.windowUs) && share.windowUs >= numbersOf(bucket).windowUs);
+});
+
+test("all shares together are at most the limit, or one unit for each node", async () => {
+  await fc.assert(
+    fc.property(hardLimit, fc.integer({ min: 1, max: 10_000 }), (limit, nodes) => {
+      const share = shareOfLimit(limit, nodes);
+      assert.ok(Number.isInteger(share.limit) && share.limit >= 1);
+      assert.ok(share.limit * nodes <= Math.max(numbersOf(limit).limit, nodes));
+      assert.ok(share.windowUs > 0 && Object.isFrozen(share));
+    }),
+  );
+});
+
+test("a share can be divided again for more nodes, and the share of one node is the limit", async () => {
+  await fc.assert(
+    fc.property(hardLimit, nodesArbitrary, (limit, nodes) => {
+      const again = partOfLimit(shareOfLimit(limit, nodes), 1, 1);
+      assert.deepEqual(again, shareOfLimit(limit, nodes));
+      assert.equal(shareOfLimit(limit, 1).limit, numbersOf(limit).limit);
+    }),
+  );
+});
+
+test("a share of a policy keeps its name and settings; the share of one node is the policy itself", () => {
+  const limits = [
+    fixedWindow({ limit: 100, window: "1m", name: "minute" }),
+    tokenBucket({ capacity: 10, refill: "1/s", name: "burst" }),
+  ];
+  const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, timeout: "20ms" });
+  assert.equal(shareOfPolicy(policy, 1), policy);
+  const share = shareOfPolicy(policy, 4);
+  // The third limit carries the debt of the window.
+  assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
+  assert.deepEqual(
+    share.limits.map(({ limit }) => limit),
+    [25, 2, 50],
+  );
+  assert.deepEqual(share.nearRemaining, [6, 0, 6]);
+  assert.deepEqual(
+    { name: share.name, shadow: share.shadow, timeoutMs: share.timeoutMs, width: share.width },
+    { name: "api", shadow: true, timeoutMs: 20, width: policy.width + 2 },
+  );
+  assert.notEqual(share.identity, policy.identity);
+  assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);
+});
+
+test("units taken under one share count under the next", async () => {
+  await fc.assert(
+    fc.property(hardLimit, nodesArbitrary, nodesArbitrary, (limit, before, after) => {
+      const policy = createPolicy("api", { limits: [limit] });
+      const store = new InMemory({ clock: createManualClock() });
+      let permits = 0;
+      const allow = (nodes: number) => {
+        const share = shareOfPolicy(policy, nodes);
+        const parts = [{ policy: share, key: "k", cost: share.limits[0]!.limit }];
+        permits += 1;
+        return store.run({ kind: "take", parts, permit: `p${permits}` }).done ? parts[0]!.cost : 0;
+      };
+      const [first, second] = [allow(before), allow(after)];
+      assert.ok(first > 0);
+      // All of one share is gone, so there is no whole one left.
+      assert.equal(second, 0);
+    }),
+  );
+});

@@ -1,0 +1,130 @@
+// The store in Durable Objects on a manual clock. Its objects keep nothing in memory, as if evicted after each call.
+
+import assert from "node:assert/strict";
+import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
+import { durableObjectStore, type ObjectBinding, type ObjectStorage } from "tidegate/cloudflare";
+import { createObjectStorage } from "tidegate-test-support/object-storage";
+import { SEED } from "tidegate-test-support/seed";
+import { sized } from "tidegate-test-support/size";
+import { protocolOf } from "tidegate-test-support/stores";
+import { test } from "vitest";
+import { libraryWorld } from "../../../../../test/behaviour/combinations/library-worlds.ts";
+import { findFault } from "../../../../../test/behaviour/combinations/run-history.ts";
+import { equalsMemory } from "../../../../../test/behaviour/integration/database-suites.ts";
+import { answerCalls } from "../../../src/stores/cloudflare/counts-object.ts";
+import { InObjects } from "../../../src/stores/cloudflare/durable-objects.ts";
+import { settled } from "../../support/manual-timer.ts";
+
+const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
+const waitUntil = () => {};
+
+function createBinding(clock: Clock): ObjectBinding {
+  const storages = new Map<string, ObjectStorage>();
+  return {
+    getByName: (name) => ({
+      async fetch(_url, { body }) {
+        if (!storages.has(name)) storages.set(name, createObjectStorage());
+        const text = answerCalls(storages.get(name)!, body as string, clock.now());
+        return { ok: true, text: async () => text } as Response;
+      },
+    }),
+  };
+}
+
+equalsMemory(sized(15, 3), (clock) => {
+  let storage: ObjectStorage;
+  return {
+    open: () => new InObjects(1, async (_, body) => answerCalls(storage, body, clock.now())),
+    async clear() {
+      storage = createObjectStorage(false);
+    },
+  };
+});
+
+test("random histories match the model", async () => {
+  const world = libraryWorld("central", 2, async (clock) => {
+    const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
+    return { store: protocolOf(store), idle: settled };
+  });
+  const replay =
+    "npm test -- packages/tidegate/test/stores/cloudflare/durable-objects.slow.test.ts --seed";
+  for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
+    assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
+});
+
+test("a failing object has a circuit of its own, which later calls close without any timer", async () => {
+  const clock = manualClock(Date.UTC(2026, 0, 1));
+  const working = createBinding(clock);
+  let [isDown, fetches] = [true, 0];
+  const getByName = (name: string) => {
+    if (name !== "tidegate-0" || !isDown) return working.getByName(name);
+    fetches += 1;
+    return { fetch: () => Promise.reject(new Error("overloaded")) };
+  };
+  const states: string[] = [];
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
+    policies: { api: { limits } },
+    clock,
+    internal: { timer: { after: () => () => {} } },
+    telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
+  });
+  const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
+  for (let count = 0; count < 20; count += 1)
+    assert.deepEqual([await sourceOf("a"), await sourceOf("b")], ["fallback", "store"]);
+  assert.equal(fetches, 5);
+  for (const ms of [2_000, 2_000, -3_600_000]) {
+    clock.advanceMs(ms);
+    for (let count = 0; count < 3; count += 1) await sourceOf("a");
+  }
+  assert.equal(fetches, 8, "one call after each pause, also if the clock steps back");
+  isDown = false;
+  clock.advanceMs(2_000);
+  assert.equal(await sourceOf("a"), "store");
+  assert.deepEqual(
+    states.slice(-3),
+    ["open", "half-open", "closed"].map((one) => `tidegate-0 ${one}`),
+  );
+});
+
+test("the default timeout is 500 ms", async () => {
+  const fetch = () => Promise.reject(new Error("overloaded"));
+  const timeouts: number[] = [];
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
+    policies: { api: { limits } },
+    telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
+  });
+  for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
+  assert.equal(timeouts[0], 500);
+});
+
+test("wrong options are rejected, and a failing object gives the policy's answer", async () => {
+  const fetch = async () => new Response("", { status: 404 });
+  const options = { binding: { getByName: () => ({ fetch }) }, waitUntil };
+  for (const field of ["binding", "waitUntil", "objects"])
+    assert.throws(() => durableObjectStore({ ...options, [field]: 0 }), { field });
+  const store = durableObjectStore(options);
+  const api = { limits, coordination: "hybrid" } as const;
+  assert.throws(() => createLimiter({ store, policies: { api } }), /"central"/);
+  const limiter = createLimiter({
+    store,
+    policies: { api: { limits } },
+    telemetry: { onWarning() {} },
+  });
+  assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fallback");
+  await assert.rejects(limiter.ping(), /status is 404/);
+});
+
+test("if Cloudflare reports an object as overloaded, its checks are denied, and no circuit opens", async () => {
+  const fetch = () => Promise.reject(Object.assign(new Error("overloaded"), { overloaded: true }));
+  const limiter = createLimiter({
+    store: durableObjectStore({ binding: { getByName: () => ({ fetch }) }, waitUntil }),
+    policies: { api: { limits } },
+    telemetry: { onWarning() {} },
+  });
+  for (let count = 0; count < 10; count += 1) {
+    const { allowed, source } = await limiter.check({ policy: "api", key: "k" });
+    assert.deepEqual([allowed, source], [false, "overload"]);
+  }
+});
