@@ -7,7 +7,7 @@ import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { Connecting } from "../../packages/tidegate/src/stores/redis/connecting.ts";
 import { ScriptCalls } from "../../packages/tidegate/src/stores/redis/script-calls.ts";
 import { LockHolders } from "../../packages/tidegate/src/stores/sql/lock-holders.ts";
-import { InRows } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../packages/tidegate/src/stores/sql/sql-store.ts";
 
 /** The longest timeout, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
@@ -31,8 +31,8 @@ export function extendTimeouts(): () => void {
     requireTime.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
   // So is the time for which a call may wait for a locked row.
-  const { patienceMs } = InRows.prototype;
-  InRows.prototype.patienceMs = (call) => extend(patienceMs(call));
+  const { patienceMs } = SqlStore.prototype;
+  SqlStore.prototype.patienceMs = (call) => extend(patienceMs(call));
   // And the time after which the holder of a row counts as stuck.
   const { findStuck } = LockHolders.prototype;
   LockHolders.prototype.findStuck = function (holders, from, to) {
@@ -40,7 +40,7 @@ export function extendTimeouts(): () => void {
   };
   return () => {
     Object.assign(LockHolders.prototype, { findStuck });
-    Object.assign(InRows.prototype, { patienceMs });
+    Object.assign(SqlStore.prototype, { patienceMs });
     Object.assign(systemTimer, { after });
     Object.assign(ScriptCalls.prototype, { requireTime });
   };

@@ -8,7 +8,7 @@ import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import type { StoreContext } from "./ports/store.ts";
 import { microtaskScheduler } from "./runtime/system.ts";
 import { type ObjectStorage, TidegateCounts } from "./stores/cloudflare/counts-object.ts";
-import { InObjects } from "./stores/cloudflare/durable-objects.ts";
+import { DurableObjectStore } from "./stores/cloudflare/durable-objects.ts";
 
 export { type ObjectStorage, TidegateCounts };
 
@@ -69,7 +69,7 @@ export function durableObjectStore(options: DurableObjectStoreOptions): Store {
   if (typeof waitUntil !== "function")
     throw optionError("waitUntil", 'the waitUntil function from "cloudflare:workers"', waitUntil);
   positiveInteger("objects", objects, 10_000);
-  const remote = new InObjects(objects, (object, body) => {
+  const remote = new DurableObjectStore(objects, (object, body) => {
     const text = post(binding, object, body);
     waitUntil(text.catch(() => undefined));
     return text;

@@ -7,9 +7,9 @@ import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
-import { InPostgres } from "./stores/sql/postgres-database.ts";
+import { PostgresDatabase } from "./stores/sql/postgres-database.ts";
 import { PostgresTable } from "./stores/sql/postgres-statements.ts";
-import { InRows } from "./stores/sql/sql-store.ts";
+import { SqlStore } from "./stores/sql/sql-store.ts";
 
 /** Options of the PostgreSQL store: a `url` or a `config`. */
 export interface PostgresStoreOptions extends SharedStoreOptions {
@@ -40,10 +40,10 @@ const MESSAGES = {
  * const limiter = createLimiter({ store, policies });
  */
 export function postgresStore(options: PostgresStoreOptions): Store {
-  const database = new InPostgres(buildPoolConfig(options), validateTable(options.table));
+  const database = new PostgresDatabase(buildPoolConfig(options), validateTable(options.table));
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
   const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
-  const store = shareStore(new InRows(database), {
+  const store = shareStore(new SqlStore(database), {
     defaults,
     messages: MESSAGES,
     cacheDenials: options.cacheDenials,

@@ -7,8 +7,8 @@ import { optionError, validateOptions } from "./options/options.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { createWallClock } from "./runtime/system-clock.ts";
-import { InRows } from "./stores/sql/sql-store.ts";
-import { InSqlite } from "./stores/sql/sqlite-database.ts";
+import { SqlStore } from "./stores/sql/sql-store.ts";
+import { SqliteDatabase } from "./stores/sql/sqlite-database.ts";
 
 /** Options of the SQLite store. */
 export interface SqliteStoreOptions extends SharedStoreOptions {
@@ -47,9 +47,9 @@ export function sqliteStore(options: SqliteStoreOptions): Store {
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
       "its onStoreFailure setting; the default allows all requests.",
   };
-  const database = new InSqlite(path, createWallClock());
+  const database = new SqliteDatabase(path, createWallClock());
   const defaults = { timeout: database.timeoutMs };
-  const store = shareStore(new InRows(database), {
+  const store = shareStore(new SqlStore(database), {
     defaults,
     messages,
     cacheDenials: options.cacheDenials,

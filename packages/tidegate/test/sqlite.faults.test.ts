@@ -13,8 +13,8 @@ import { extendTimeouts, patient } from "tidegate-test-support/patient";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { beforeAll, type TestContext, test } from "vitest";
 import { createPolicy } from "../src/policy/policy.ts";
-import { InRows } from "../src/stores/sql/sql-store.ts";
-import { InSqlite } from "../src/stores/sql/sqlite-database.ts";
+import { SqlStore } from "../src/stores/sql/sql-store.ts";
+import { SqliteDatabase } from "../src/stores/sql/sqlite-database.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
@@ -128,7 +128,7 @@ test("a full disk fails calls with its reason, and counts only those that were a
 
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
   const file = createFile();
-  const store = new InRows(new InSqlite(dirname(file), manualClock()));
+  const store = new SqlStore(new SqliteDatabase(dirname(file), manualClock()));
   context.onTestFinished(() => store.detach());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
   const logBytes = () => statSync(`${file}-wal`).size;
@@ -148,7 +148,7 @@ test("a write-ahead log that other connections have kept from restarting returns
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
   const file = createFile();
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new InRows(new InSqlite(dirname(file), clock));
+  const store = new SqlStore(new SqliteDatabase(dirname(file), clock));
   context.onTestFinished(() => store.detach());
   store.patienceMs = () => Number.POSITIVE_INFINITY;
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
@@ -173,7 +173,7 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
 
 test("a long log stays whole, and limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new InRows(new InSqlite(temporaryFolder("sqlite"), clock));
+  const store = new SqlStore(new SqliteDatabase(temporaryFolder("sqlite"), clock));
   context.onTestFinished(() => store.detach());
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
   for (let left = 1_099; left >= 0; left -= 1) {

@@ -14,7 +14,7 @@ import {
   raceWithKills,
 } from "../../../test/behaviour/integration/database-suites.ts";
 import { storeContract } from "../../../test/behaviour/integration/store-contract.ts";
-import { InSqlite } from "../src/stores/sql/sqlite-database.ts";
+import { SqliteDatabase } from "../src/stores/sql/sqlite-database.ts";
 
 const folder = temporaryFolder("sqlite");
 beforeAll(extendTimeouts);
@@ -30,7 +30,7 @@ storeContract(
 
 equalsMemory(
   sized(30, 3),
-  onDatabase(async () => new InSqlite(":memory:", { now: () => 0 })),
+  onDatabase(async () => new SqliteDatabase(":memory:", { now: () => 0 })),
 );
 
 test("8 processes count exactly, although some are killed", { tags: "long" }, async () => {

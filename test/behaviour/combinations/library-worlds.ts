@@ -8,7 +8,7 @@ import type { RedisServer } from "tidegate-test-support/redis-server";
 import { chance, createSeededRandom } from "tidegate-test-support/seeded-random";
 import { addNodeList, asShared, type TestStore } from "tidegate-test-support/stores";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import {
   createManualTimer,
@@ -98,7 +98,7 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
     const database = await open(clock);
     let [inFlight, writes] = [Promise.resolve(), 0];
     const store = asShared(
-      new InRows({
+      new SqlStore({
         name: database.name,
         timeoutMs: database.timeoutMs,
         close: () => database.close?.(),

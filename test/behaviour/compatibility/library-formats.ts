@@ -12,7 +12,7 @@ import { asShared, type StoreProtocol } from "tidegate-test-support/stores";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { readMessage } from "../../../packages/tidegate/src/coordination/gossip/wire/read-message.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
+import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { REPLACE_ROW } from "../../../packages/tidegate/src/stores/rows/sqlite-statements.ts";
 import type { StoredFormat } from "./format.ts";
 import {
@@ -104,7 +104,7 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
         .toArray()
         .map((row) => [object, ...Object.values(row)] as ObjectRow),
     );
-  const store = new InObjects(storages.length, async (name, body) =>
+  const store = new DurableObjectStore(storages.length, async (name, body) =>
     answer(Number(name.split("-")[1]), body),
   );
   return { store, calls, answer, rows };
@@ -131,7 +131,7 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
     for (const [object, request] of calls) objects.answer(object, request);
     await expectStory(limiterOn(objects.store));
     const responses = calls.map(([, , response]) => response);
-    await writeStory(limiterOn(new InObjects(16, async () => responses.shift()!)));
+    await writeStory(limiterOn(new DurableObjectStore(16, async () => responses.shift()!)));
     assert.deepEqual(responses, []);
   },
 };

@@ -11,7 +11,7 @@ import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
 import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
+import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import {
   limiterOn,
   type ObjectRow,
@@ -78,8 +78,8 @@ test("a Worker and a Durable Object of different versions reject each other", as
   const newer: Edit = (text) => text.replace(/^\[4,/, "[5,");
   const objects = openObjects();
   const stores = [
-    new InObjects(1, async (_, body) => objects.answer(0, newer(body))),
-    new InObjects(1, async (_, body) => newer(objects.answer(0, body))),
+    new DurableObjectStore(1, async (_, body) => objects.answer(0, newer(body))),
+    new DurableObjectStore(1, async (_, body) => newer(objects.answer(0, body))),
   ];
   for (const store of stores)
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);

@@ -17,7 +17,7 @@ import { withLists, withPlainLists, withWaiters } from "tidegate-test-support/li
 import { race, runRounds } from "tidegate-test-support/race";
 import { beforeEach, describe, test } from "vitest";
 import type { RowDatabase } from "../../../packages/tidegate/src/stores/sql/row-database.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { LIMITS, type PolicyName } from "../races/policies.ts";
@@ -56,7 +56,7 @@ function onClock(database: () => RowDatabase, clock: Clock) {
   async function setClock(us = clock.now()) {
     expiredUs = us;
   }
-  return { open: () => new InRows(clocked), setClock };
+  return { open: () => new SqlStore(clocked), setClock };
 }
 
 /** @param openEmpty returns a database without rows. */

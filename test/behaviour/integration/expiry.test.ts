@@ -11,9 +11,9 @@ import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
 import type { Command, Part } from "../../../packages/tidegate/src/ports/store.ts";
 import { answerCalls } from "../../../packages/tidegate/src/stores/cloudflare/counts-object.ts";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
-import { InSqlite } from "../../../packages/tidegate/src/stores/sql/sqlite-database.ts";
+import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
+import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { SqliteDatabase } from "../../../packages/tidegate/src/stores/sql/sqlite-database.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { policyOf } from "./every-store.ts";
 
@@ -105,9 +105,11 @@ test("no key expires early in Redis", { skip: withoutRedis }, async (context) =>
 });
 
 test("no row expires early in SQLite", () =>
-  tellStories(new InRows(new InSqlite(":memory:", clock))));
+  tellStories(new SqlStore(new SqliteDatabase(":memory:", clock))));
 
 test("no row expires early in a Durable Object", async () => {
   const storage = createObjectStorage();
-  await tellStories(new InObjects(1, async (_, body) => answerCalls(storage, body, clock.now())));
+  await tellStories(
+    new DurableObjectStore(1, async (_, body) => answerCalls(storage, body, clock.now())),
+  );
 });

@@ -12,7 +12,7 @@ import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { afterAll, test } from "vitest";
-import { InObjects } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
+import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import { libraryWorld, untilIdle } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../behaviour/integration/database-suites.ts";
@@ -170,7 +170,7 @@ equalsMemory(HISTORIES, (clock) => {
   const send = async (name: string, body: string) =>
     (await objects.post(name, { method: "POST", body })).text();
   return {
-    open: () => new InObjects(1, send),
+    open: () => new DurableObjectStore(1, send),
     async clear() {
       objects = openClocked(clock);
     },

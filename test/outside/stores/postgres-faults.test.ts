@@ -13,12 +13,12 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { extendTimeouts, patiently } from "tidegate-test-support/patient";
 import { createPool, startPgBouncer, startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, test, vi } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
+import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import {
   PostgresSession,
   type Statement,
 } from "../../../packages/tidegate/src/stores/sql/postgres-session.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { blockProcess } from "../../behaviour/store-faults/busy-start.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
@@ -181,7 +181,7 @@ test("a placeholder from a function or PGPASSWORD is rejected, even if the serve
   const { hostname: host, port, pathname } = new URL(server.url);
   const login = { host, port: Number(port), database: pathname.slice(1), user: "guessed" };
   const isRejected = async (config: object) => {
-    const store = new InRows(new InPostgres(config, "tidegate.counts"));
+    const store = new SqlStore(new PostgresDatabase(config, "tidegate.counts"));
     await assert.rejects(store.ping(), /the password has a placeholder/);
   };
   await eventually(() => isRejected({ ...login, password: async () => placeholder }));
@@ -201,7 +201,7 @@ test("a login without the password leaves no socket open", async (context) => {
       connectionString: server.url.replace("postgres@", "secured@"),
       stream: () => socket,
     };
-    const store = new InRows(new InPostgres(config, "tidegate.counts"));
+    const store = new SqlStore(new PostgresDatabase(config, "tidegate.counts"));
     await assert.rejects(store.ping(), /check the user and the password/);
     assert.ok(socket.destroyed);
   });
@@ -219,9 +219,9 @@ test("out of connections: the policy answers, with the reason, until there is on
 test("a call that queues behind a silent connection succeeds, although the process is busy", async (context) => {
   const proxy = await startFaultProxy({ target: server.port });
   const connectionString = server.url.replace(`:${server.port}`, `:${proxy.port}`);
-  const database = new InPostgres({ connectionString }, "tidegate.counts");
+  const database = new PostgresDatabase({ connectionString }, "tidegate.counts");
   context.onTestFinished(() => proxy.stop().then(() => database.close()));
-  const store = new InRows(database);
+  const store = new SqlStore(database);
   await proxy.turn({ kind: "mute" });
   // The pool goes on waiting for this connection, and has no room for another.
   await assert.rejects(store.ping(), /a transaction took more than/);

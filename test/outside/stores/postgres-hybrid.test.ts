@@ -6,7 +6,7 @@ import { postgresSchema } from "tidegate/postgres";
 import { eventually } from "tidegate-test-support/eventually";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, type TestContext, test, vi } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
+import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { opener, take } from "./postgres-limiter.ts";
 
 const NODES = 5;
@@ -50,7 +50,7 @@ const countOnCredit = (decisions: readonly Decision[]) =>
   decisions.filter(({ allowed, source }) => allowed && source === "credit").length;
 
 test("on a shared key, hybrid needs less than a fifth of the transactions of central", async (context) => {
-  const transact = vi.spyOn(InPostgres.prototype, "transact");
+  const transact = vi.spyOn(PostgresDatabase.prototype, "transact");
   const limits = [tokenBucket({ capacity: 5_000, refill: "5000/m" })];
   const transactions = { central: 0, hybrid: 0 };
   for (const coordination of ["central", "hybrid"] as const) {

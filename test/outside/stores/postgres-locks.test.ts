@@ -10,8 +10,8 @@ import { extendTimeouts } from "tidegate-test-support/patient";
 import { startPostgres } from "tidegate-test-support/postgres-server";
 import { afterAll, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
-import { InRows } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
+import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
+import { SqlStore } from "../../../packages/tidegate/src/stores/sql/sql-store.ts";
 import { api, hold, LIMIT, opener, take, used } from "./postgres-limiter.ts";
 
 const server = await startPostgres(["fsync=off"]);
@@ -146,7 +146,7 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
   context.onTestFinished(extendTimeouts());
   const { limiter: other } = open(context, {});
   await take(other, "frozen");
-  const database = new InPostgres({ connectionString: server.url }, "tidegate.counts");
+  const database = new PostgresDatabase({ connectionString: server.url }, "tidegate.counts");
   const transact = database.transact.bind(database);
   let runs = 0;
   database.transact = (transaction) => {
@@ -159,7 +159,7 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
     };
     return transact(transaction);
   };
-  const decision = await new InRows(database).check({
+  const decision = await new SqlStore(database).check({
     policy: createPolicy("api", api),
     key: "frozen",
     cost: 1,

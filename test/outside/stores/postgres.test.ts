@@ -9,7 +9,7 @@ import { SEED } from "tidegate-test-support/seed";
 import { isRelease } from "tidegate-test-support/size";
 import { protocolOf } from "tidegate-test-support/stores";
 import { afterAll, test } from "vitest";
-import { InPostgres } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
+import { PostgresDatabase } from "../../../packages/tidegate/src/stores/sql/postgres-database.ts";
 import { inDatabase, libraryWorld } from "../../behaviour/combinations/library-worlds.ts";
 import { findFault } from "../../behaviour/combinations/run-history.ts";
 import {
@@ -52,7 +52,7 @@ for (const [name, url] of Object.entries({
 
 async function openEmpty() {
   await clear();
-  return new InPostgres({ connectionString: server.url }, "tidegate.counts");
+  return new PostgresDatabase({ connectionString: server.url }, "tidegate.counts");
 }
 
 equalsMemory(HISTORIES, onDatabase(openEmpty));

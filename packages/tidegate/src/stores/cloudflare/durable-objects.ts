@@ -26,7 +26,7 @@ const OBJECT_PREFIX = "tidegate-";
  * For example, a list checks a user in object 3 and an organisation in object 11. `split` makes two groups of it, and
  * each is a fetch. If the organisation is denied after the user's unit was taken, take-groups.ts gives it back.
  */
-export class InObjects implements RemoteStore {
+export class DurableObjectStore implements RemoteStore {
   readonly isServerless = true;
   readonly isCluster = true;
   readonly restsWhenIdle = false;

@@ -58,7 +58,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 const PGLITE =
   "it is PGlite, which has only one session; in tests, leave out the store to count in memory";
 
-export class InPostgres implements RowDatabase {
+export class PostgresDatabase implements RowDatabase {
   readonly name = "PostgreSQL";
   readonly timeoutMs = 250;
   persistenceRemedy: string | undefined;

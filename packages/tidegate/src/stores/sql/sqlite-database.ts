@@ -41,7 +41,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-export class InSqlite implements RowDatabase {
+export class SqliteDatabase implements RowDatabase {
   readonly name = "SQLite";
   readonly timeoutMs = 250;
   readonly #files: SqliteFiles | undefined;

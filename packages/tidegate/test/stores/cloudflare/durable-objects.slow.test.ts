@@ -12,7 +12,7 @@ import { libraryWorld } from "../../../../../test/behaviour/combinations/library
 import { findFault } from "../../../../../test/behaviour/combinations/run-history.ts";
 import { equalsMemory } from "../../../../../test/behaviour/integration/database-suites.ts";
 import { answerCalls } from "../../../src/stores/cloudflare/counts-object.ts";
-import { InObjects } from "../../../src/stores/cloudflare/durable-objects.ts";
+import { DurableObjectStore } from "../../../src/stores/cloudflare/durable-objects.ts";
 import { settled } from "../../support/manual-timer.ts";
 
 const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
@@ -34,7 +34,8 @@ function createBinding(clock: Clock): ObjectBinding {
 equalsMemory(sized(15, 3), (clock) => {
   let storage: ObjectStorage;
   return {
-    open: () => new InObjects(1, async (_, body) => answerCalls(storage, body, clock.now())),
+    open: () =>
+      new DurableObjectStore(1, async (_, body) => answerCalls(storage, body, clock.now())),
     async clear() {
       storage = createObjectStorage(false);
     },

@@ -6,7 +6,7 @@ import { wrapStore } from "tidegate/internal";
 import { sized } from "tidegate-test-support/size";
 import { asShared } from "tidegate-test-support/stores";
 import { type TestContext, test, vi } from "vitest";
-import { InRows } from "../../../src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 
@@ -21,7 +21,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const database = { locksLeft: 0, isDown: false, isStuck: false };
   vi.spyOn(performance, "now").mockImplementation(() => clock.now() / 1_000);
   vi.spyOn(Date, "now").mockImplementation(() => clock.now() / 1_000);
-  const store = new InRows({
+  const store = new SqlStore({
     name: "the database",
     timeoutMs: 250,
     async transact({ names, locked, work }) {

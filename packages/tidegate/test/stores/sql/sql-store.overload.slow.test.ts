@@ -6,7 +6,7 @@ import { wrapStore } from "tidegate/internal";
 import { eventually } from "tidegate-test-support/eventually";
 import { asShared } from "tidegate-test-support/stores";
 import { type TestContext, test, vi } from "vitest";
-import { InRows } from "../../../src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
@@ -18,7 +18,7 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
   let elapsedMs = 0;
   vi.spyOn(performance, "now").mockImplementation(() => elapsedMs);
   const store = asShared(
-    new InRows({
+    new SqlStore({
       name: "the database",
       timeoutMs: 250,
       async transact({ names, work }) {

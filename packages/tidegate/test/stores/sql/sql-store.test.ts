@@ -13,7 +13,7 @@ import { test, vi } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
 import type { RowDatabase, RowTransaction } from "../../../src/stores/sql/row-database.ts";
-import { InRows } from "../../../src/stores/sql/sql-store.ts";
+import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
@@ -135,7 +135,7 @@ for (let history = 0; history < sized(50, 5); history += 1) {
     const database = new ManualDatabase();
     const timer = createManualTimer(database.clock);
     vi.spyOn(systemTimer, "after").mockImplementation(timer.after);
-    const store = new InRows(database);
+    const store = new SqlStore(database);
     // It is measured in real time; sql-store.overload.slow.test.ts covers it.
     store.patienceMs = () => Number.POSITIVE_INFINITY;
     const model = new QueueModel();
@@ -186,7 +186,7 @@ test("the database closes after the last limiter, once the transaction in flight
   const close = vi.fn();
   const database = Object.assign(new ManualDatabase(), { close });
   vi.spyOn(systemTimer, "after").mockImplementation(createManualTimer(database.clock).after);
-  const store = new InRows(database);
+  const store = new SqlStore(database);
   store.attach();
   store.attach();
   await store.detach();
@@ -203,7 +203,7 @@ test("the database closes after the last limiter, once the transaction in flight
 test("sweeps keep up with new rows, even if each transaction adds only one", async () => {
   const now = createManualClock().now();
   let swept = 0;
-  const store = new InRows({
+  const store = new SqlStore({
     name: "the database",
     timeoutMs: TIMEOUT_MS,
     transact({ work }): undefined {
