@@ -1,10 +1,10 @@
 // The requests and responses of Express, for "tidegate/express" and "tidegate/nest".
 
 import type { Request, Response } from "express";
-import { clientKey } from "./core/client.ts";
+import { clientKey } from "./core/client-key.ts";
 import type { Framework } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
-import { HEADER_OPTIONS } from "./core/options.ts";
+import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
   options: HEADER_OPTIONS,

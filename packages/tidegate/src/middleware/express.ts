@@ -2,15 +2,15 @@
 
 import type { NextFunction, Request, RequestHandler, Response } from "express";
 import type { Decision } from "../decisions/decision.ts";
-import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
-import type { CommonOptions, HeaderOptions } from "./core/options.ts";
-import type { RefundWhen } from "./core/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
+import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
+import type { RefundWhen } from "./core/options/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import { denialAnswer } from "./core/response/denial-page.ts";
 import { EXPRESS } from "./express-framework.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { RequestLimit, ShortForm } from "./core/short-form.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 declare global {
   namespace Express {

@@ -1,10 +1,10 @@
 // The requests and replies of Fastify, for "tidegate/fastify" and "tidegate/nest".
 
 import type { FastifyReply, FastifyRequest } from "fastify";
-import { clientKey } from "./core/client.ts";
+import { clientKey } from "./core/client-key.ts";
 import type { Framework } from "./core/guard.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
-import { HEADER_OPTIONS } from "./core/options.ts";
+import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
   options: HEADER_OPTIONS,

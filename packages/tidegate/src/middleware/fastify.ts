@@ -5,18 +5,18 @@ import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
-import { denialAnswer } from "./core/denial-page.ts";
 import { follow, Guard } from "./core/guard.ts";
 import { reportOnce, type Warn } from "./core/misuse.ts";
-import type { CommonOptions, HeaderOptions } from "./core/options.ts";
-import type { RefundWhen } from "./core/refund-when.ts";
-import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
+import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
+import type { RefundWhen } from "./core/options/refund-when.ts";
+import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import { denialAnswer } from "./core/response/denial-page.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, RouteOverride } from "./core/routes.ts";
-export type { RequestLimit, ShortForm } from "./core/short-form.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
+export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 declare module "fastify" {
   interface FastifyRequest {

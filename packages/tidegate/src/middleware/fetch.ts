@@ -1,9 +1,9 @@
 // Limits any handler from Request to Response, on any runtime.
 
-import { requireFunction } from "./core/options.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
-import { WEB } from "./core/web-exchange.ts";
-import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
+import { requireFunction } from "./core/options/options.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import { WEB } from "./core/web/web-exchange.ts";
+import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
 /**
  * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is

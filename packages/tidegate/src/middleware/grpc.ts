@@ -12,17 +12,21 @@ import { TidegateError } from "../errors.ts";
 import { optionError } from "../options/options.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
-import { type CallGuardOptions, createCallGuard, type Denial } from "./core/call-guard.ts";
-import { forwardedKey } from "./core/client.ts";
+import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
-import { HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
-import { retryInfoTrailers } from "./core/retry-info.ts";
-import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
+import { HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
+import {
+  createNamedRoutes,
+  type Defaults,
+  type RouteOverride,
+} from "./core/options/route-options.ts";
+import { type CallGuardOptions, createCallGuard, type Denial } from "./core/sockets/call-guard.ts";
+import { retryInfoTrailers } from "./core/sockets/grpc-retry-info.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, RouteOverride } from "./core/routes.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
 
 /** A call, before its first message. */
 export interface GrpcCall {

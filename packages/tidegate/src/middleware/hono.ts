@@ -4,9 +4,9 @@ import type { Context, MiddlewareHandler, Next } from "hono";
 import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
-import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
-import type { RefundWhen } from "./core/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
+import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options/options.ts";
+import type { RefundWhen } from "./core/options/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
 import {
   CLIENT_GONE,
   denialResponse,
@@ -16,11 +16,11 @@ import {
   type WebOutcome,
   webKey,
   withHeaders,
-} from "./core/web-exchange.ts";
+} from "./core/web/web-exchange.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { RequestLimit, ShortForm } from "./core/short-form.ts";
-export type { WebOutcome } from "./core/web-exchange.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { WebOutcome } from "./core/web/web-exchange.ts";
 
 declare module "hono" {
   interface ContextVariableMap {

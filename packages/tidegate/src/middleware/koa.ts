@@ -2,8 +2,7 @@
 
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
-import { clientKey, forwardedKey } from "./core/client.ts";
-import { denialAnswer } from "./core/denial-page.ts";
+import { clientKey, forwardedKey } from "./core/client-key.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import {
@@ -11,13 +10,14 @@ import {
   HEADER_OPTIONS,
   type HeaderOptions,
   type ProxyOptions,
-} from "./core/options.ts";
-import type { RefundWhen } from "./core/refund-when.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
+} from "./core/options/options.ts";
+import type { RefundWhen } from "./core/options/refund-when.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import { denialAnswer } from "./core/response/denial-page.ts";
 import { visitOf } from "./core/visit.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { RequestLimit, ShortForm } from "./core/short-form.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
 
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>

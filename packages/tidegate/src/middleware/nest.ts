@@ -24,19 +24,19 @@ import {
 import type { Decision } from "../decisions/decision.ts";
 import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
-import { denialPage, PAGE_HEADERS, wantsPage } from "./core/denial-page.ts";
 import { type Framework, Guard, PROCEED } from "./core/guard.ts";
 import { reportOnce, type Warn } from "./core/misuse.ts";
-import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
-import { denialProblem } from "./core/problem-details.ts";
-import type { RefundWhen } from "./core/refund-when.ts";
-import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
+import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
+import type { RefundWhen } from "./core/options/refund-when.ts";
+import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
+import { denialPage, PAGE_HEADERS, wantsPage } from "./core/response/denial-page.ts";
+import { denialProblem } from "./core/response/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, RouteOverride } from "./core/routes.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
 
 /** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
 // biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.

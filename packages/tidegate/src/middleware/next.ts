@@ -1,15 +1,15 @@
 // "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
 
 import { TidegateError } from "../errors.ts";
-import { requireFunction } from "./core/options.ts";
-import { type ShortForm, toLongForm } from "./core/short-form.ts";
-import { WEB } from "./core/web-exchange.ts";
-import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
+import { requireFunction } from "./core/options/options.ts";
+import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
+import { WEB } from "./core/web/web-exchange.ts";
+import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
-export type { KeyFunction } from "./core/options.ts";
-export type { RequestLimit, ShortForm } from "./core/short-form.ts";
-export type { WebOutcome } from "./core/web-exchange.ts";
-export { clientIp, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
+export type { WebOutcome } from "./core/web/web-exchange.ts";
+export { clientIp, decisionOf, type RateLimitOptions } from "./core/web/web-handler.ts";
 
 /**
  * Returns a route handler or proxy that limits its requests. A denial is a 429 or 503; errors reject the promise.

@@ -2,17 +2,21 @@
 
 import type { Event, Socket } from "socket.io";
 import type { Decision } from "../decisions/decision.ts";
-import { type CallGuardOptions, createCallGuard, requireJson } from "./core/call-guard.ts";
-import { forwardedKey } from "./core/client.ts";
+import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
-import { Inbox } from "./core/inbox.ts";
-import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
+import {
+  createNamedRoutes,
+  type Defaults,
+  type RouteOverride,
+} from "./core/options/route-options.ts";
+import { type CallGuardOptions, createCallGuard, requireJson } from "./core/sockets/call-guard.ts";
+import { Inbox } from "./core/sockets/inbox.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { CallGuardOptions, Denial } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
-export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, RouteOverride } from "./core/routes.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
+export type { CallGuardOptions, Denial } from "./core/sockets/call-guard.ts";
 
 /** An event from a client. */
 export interface SocketIoMessage {

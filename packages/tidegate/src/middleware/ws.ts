@@ -3,23 +3,23 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decisions/decision.ts";
+import { forwardedKey } from "./core/client-key.ts";
+import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
+import { headersOf } from "./core/guard.ts";
+import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options/options.ts";
+import { PROBLEM_HEADERS } from "./core/response/problem-details.ts";
 import {
   type CallGuardOptions,
   createCallGuard,
   reportError,
   requireJson,
-} from "./core/call-guard.ts";
-import { forwardedKey } from "./core/client.ts";
-import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
-import { headersOf } from "./core/guard.ts";
-import { Inbox } from "./core/inbox.ts";
-import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options.ts";
-import { PROBLEM_HEADERS } from "./core/problem-details.ts";
+} from "./core/sockets/call-guard.ts";
+import { Inbox } from "./core/sockets/inbox.ts";
 import { lastDecision } from "./core/visit.ts";
 
-export type { CallGuardOptions, Denial } from "./core/call-guard.ts";
 export type { RequestOutcome } from "./core/exchange.ts";
-export type { KeyFunction } from "./core/options.ts";
+export type { KeyFunction } from "./core/options/options.ts";
+export type { CallGuardOptions, Denial } from "./core/sockets/call-guard.ts";
 
 /** A message from a client. */
 export interface WsMessage {

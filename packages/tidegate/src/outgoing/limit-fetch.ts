@@ -2,8 +2,8 @@
 
 import { untilAborted } from "../calls/abort.ts";
 import type { CheckRequest, KeyRequest, Reservation } from "../limiter.ts";
-import type { ByRequest } from "../middleware/core/options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/problem-details.ts";
+import type { ByRequest } from "../middleware/core/options/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/response/problem-details.ts";
 import { isZeroDuration, MAX_WAIT_MS, parseDurationWithUnit } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";

@@ -1,7 +1,7 @@
 // The options of limitFetch.
 
 import type { Cost, Limiter } from "../limiter.ts";
-import { type ByRequest, validateFunction } from "../middleware/core/options.ts";
+import { type ByRequest, validateFunction } from "../middleware/core/options/options.ts";
 import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
 import type { AnyFetch } from "./fetch-arguments.ts";

@@ -3,8 +3,8 @@
 import { isPermits } from "../algorithms/dispatch.ts";
 import { untilAborted } from "../calls/abort.ts";
 import type { KeyRequest, Limiter } from "../limiter.ts";
-import { reportError } from "../middleware/core/call-guard.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";
+import { reportError } from "../middleware/core/sockets/call-guard.ts";
 import { parseDurationWithUnit } from "../options/duration.ts";
 import { optionError } from "../options/options.ts";
 import { setNewest } from "../platform/collections.ts";

@@ -19,7 +19,7 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { protocolOf } from "tidegate-test-support/stores";
-import type { RefundWhen } from "../../src/middleware/core/refund-when.ts";
+import type { RefundWhen } from "../../src/middleware/core/options/refund-when.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "./manual-timer.ts";
 import { watchChanges } from "./until.ts";

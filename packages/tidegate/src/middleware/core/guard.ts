@@ -10,7 +10,6 @@ import { SHORT_QUEUE, validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock, dateAfter } from "../../runtime/system-clock.ts";
 import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
-import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
 import {
@@ -21,10 +20,21 @@ import {
   policyList,
   validatePolicy,
   validateSettings,
-} from "./options.ts";
-import { type ByPolicy, entryFor, isByPolicy, requireByPolicy, valueFor } from "./per-policy.ts";
-import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
-import { wantsRefund } from "./refund-when.ts";
+} from "./options/options.ts";
+import {
+  type ByPolicy,
+  entryFor,
+  isByPolicy,
+  requireByPolicy,
+  valueFor,
+} from "./options/per-policy.ts";
+import { wantsRefund } from "./options/refund-when.ts";
+import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
+import {
+  type RateLimitHeaders,
+  rateLimitHeaders,
+  retryHeaders,
+} from "./response/rate-limit-headers.ts";
 import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */

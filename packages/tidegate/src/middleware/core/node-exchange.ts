@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Exchange } from "./exchange.ts";
-import type { RateLimitHeaders } from "./rate-limit-headers.ts";
+import type { RateLimitHeaders } from "./response/rate-limit-headers.ts";
 
 /** Sets header fields, unless the response has begun. */
 export function setHeaders(res: ServerResponse, headers: RateLimitHeaders): void {

@@ -4,8 +4,8 @@ import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import { sharedSymbol } from "../../platform/shared-by-copies.ts";
 import type { Question } from "./ask-limiter.ts";
-import type { DecisionHeaders } from "./combined-headers.ts";
-import type { MiddlewareSettings } from "./options.ts";
+import type { MiddlewareSettings } from "./options/options.ts";
+import type { DecisionHeaders } from "./response/combined-headers.ts";
 
 /** The answer of one middleware, and its charges. */
 export interface MiddlewareCheck extends DecisionHeaders {

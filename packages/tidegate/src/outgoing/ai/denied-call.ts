@@ -1,7 +1,7 @@
 // Calls that get no answer: those that the budget denies, and those that fail at the provider.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { denialProblem } from "../../middleware/core/problem-details.ts";
+import { denialProblem } from "../../middleware/core/response/problem-details.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 
 /** For a longer wait, OpenAI's client and the AI SDK retry at once, and Anthropic's sleeps for up to 24 days. */

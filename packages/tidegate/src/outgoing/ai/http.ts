@@ -1,6 +1,6 @@
 // The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
 
-import { validateFunction } from "../../middleware/core/options.ts";
+import { validateFunction } from "../../middleware/core/options/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { isWebStream, withBody } from "../watch.ts";

@@ -1,7 +1,7 @@
 // The options of all three adapters.
 
 import type { KeyRequest, Limiter, PolicyDescription } from "../../limiter.ts";
-import { type ByRequest, validateFunction } from "../../middleware/core/options.ts";
+import { type ByRequest, validateFunction } from "../../middleware/core/options/options.ts";
 import {
   didYouMean,
   joinWords,

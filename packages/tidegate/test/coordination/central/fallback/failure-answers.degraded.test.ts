@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
 import { test } from "vitest";
-import { denialProblem } from "../../../../src/middleware/core/problem-details.ts";
+import { denialProblem } from "../../../../src/middleware/core/response/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
 
 const policies = {

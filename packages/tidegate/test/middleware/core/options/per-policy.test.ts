@@ -6,7 +6,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { rateLimit } from "tidegate/fastify";
 import { withRateLimit } from "tidegate/fetch";
 import { test } from "vitest";
-import { createSetup, remaining } from "../contract-setup.ts";
+import { createSetup, remaining } from "../../contract-setup.ts";
 
 const limits = () => [fixedWindow({ limit: 100, window: "1h" })];
 

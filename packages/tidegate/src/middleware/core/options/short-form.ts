@@ -1,14 +1,14 @@
 // Turns the options of `limitRequests()` into those of `rateLimit()`. No other file of the middlewares may import the
 // limiter, because applications that use tidegate-client would then have it in their bundle.
 
-import { slidingWindow } from "../../algorithms/sliding-window/definition.ts";
-import { createLimiter } from "../../create-limiter.ts";
-import type { Limiter } from "../../limiter.ts";
-import { optionError, validateName, validateOptions } from "../../options/options.ts";
-import { invalid } from "../../options/problem.ts";
-import type { Store } from "../../ports/handles.ts";
-import { isDevServer } from "../../runtime/host.ts";
-import type { Warn } from "./misuse.ts";
+import { slidingWindow } from "../../../algorithms/sliding-window/definition.ts";
+import { createLimiter } from "../../../create-limiter.ts";
+import type { Limiter } from "../../../limiter.ts";
+import { optionError, validateName, validateOptions } from "../../../options/options.ts";
+import { invalid } from "../../../options/problem.ts";
+import type { Store } from "../../../ports/handles.ts";
+import { isDevServer } from "../../../runtime/host.ts";
+import type { Warn } from "../misuse.ts";
 import { COMMON_OPTIONS, requireFunction } from "./options.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */

@@ -7,7 +7,7 @@ import { describe, it } from "vitest";
 import {
   HEADER_VERSIONS,
   rateLimitHeaders,
-} from "../../../src/middleware/core/rate-limit-headers.ts";
+} from "../../../../src/middleware/core/response/rate-limit-headers.ts";
 
 const API: PolicyDescription = {
   name: "api",

@@ -1,14 +1,14 @@
 // Decides connections, messages and calls of sockets and gRPC. These servers have no error handler for a middleware, so
 // an error is logged and becomes a denial.
 
-import type { Decision } from "../../decisions/decision.ts";
-import { MAX_WAIT_MS } from "../../options/duration.ts";
-import { logError } from "../../runtime/warnings.ts";
-import type { ManualExchange, RequestOutcome } from "./exchange.ts";
-import { Guard, PROCEED } from "./guard.ts";
-import type { CommonOptions, ProxyOptions } from "./options.ts";
-import { denialProblem } from "./problem-details.ts";
-import type { RefundWhen } from "./refund-when.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import { MAX_WAIT_MS } from "../../../options/duration.ts";
+import { logError } from "../../../runtime/warnings.ts";
+import type { ManualExchange, RequestOutcome } from "../exchange.ts";
+import { Guard, PROCEED } from "../guard.ts";
+import type { CommonOptions, ProxyOptions } from "../options/options.ts";
+import type { RefundWhen } from "../options/refund-when.ts";
+import { denialProblem } from "../response/problem-details.ts";
 
 /** The reason that a client receives. It never contains the key or the message of an error. */
 export interface Denial {

@@ -1,6 +1,6 @@
 // A denial for people: a sentence, and a page with it for browsers.
 
-import type { Decision } from "../../decisions/decision.ts";
+import type { Decision } from "../../../decisions/decision.ts";
 import { denialProblem, PROBLEM_HEADERS, retryAdvice } from "./problem-details.ts";
 
 export const PAGE_HEADERS = { ...PROBLEM_HEADERS, "Content-Type": "text/html; charset=utf-8" };

@@ -1,12 +1,12 @@
 // Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
-import type { Decision } from "../../decisions/decision.ts";
-import { sharedByCopies } from "../../platform/shared-by-copies.ts";
-import { headersKey } from "./client.ts";
-import { Guard, headersOf } from "./guard.ts";
-import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
-import type { RefundWhen } from "./refund-when.ts";
-import { lastDecision, setVisit } from "./visit.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
+import { headersKey } from "../client-key.ts";
+import { Guard, headersOf } from "../guard.ts";
+import type { CommonOptions, HeaderOptions, ProxyOptions } from "../options/options.ts";
+import type { RefundWhen } from "../options/refund-when.ts";
+import { lastDecision, setVisit } from "../visit.ts";
 import {
   CLIENT_GONE,
   denialResponse,

@@ -1,13 +1,13 @@
 // Formats a decision as HTTP header fields. The standard is still an Internet-Draft, so callers can choose its
 // version. Nothing here depends on a clock or a framework.
 
-import { isPermits } from "../../algorithms/dispatch.ts";
-import type { Decision } from "../../decisions/decision.ts";
-import { TidegateError } from "../../errors.ts";
-import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
-import { MAX_WAIT_MS } from "../../options/duration.ts";
-import { optionError } from "../../options/options.ts";
-import { memoize } from "../../platform/memoize.ts";
+import { isPermits } from "../../../algorithms/dispatch.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import { TidegateError } from "../../../errors.ts";
+import type { LimitDescription, PolicyDescription } from "../../../limiter.ts";
+import { MAX_WAIT_MS } from "../../../options/duration.ts";
+import { optionError } from "../../../options/options.ts";
+import { memoize } from "../../../platform/memoize.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
 export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";

@@ -1,15 +1,15 @@
 // The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
 
-import type { Limit } from "../../algorithms/algorithms.ts";
-import type { Cost, Limiter } from "../../limiter.ts";
-import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
-import { MAX_UNITS, optionError, validateOptions } from "../../options/options.ts";
-import { type FieldName, invalid, show } from "../../options/problem.ts";
-import { type TrustedProxies, validateTrustProxy } from "../../options/trusted-proxies.ts";
-import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
-import { emitWarning, type Warning } from "../../runtime/warnings.ts";
+import type { Limit } from "../../../algorithms/algorithms.ts";
+import type { Cost, Limiter } from "../../../limiter.ts";
+import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../../options/client-ip.ts";
+import { MAX_UNITS, optionError, validateOptions } from "../../../options/options.ts";
+import { type FieldName, invalid, show } from "../../../options/problem.ts";
+import { type TrustedProxies, validateTrustProxy } from "../../../options/trusted-proxies.ts";
+import { MAX_LIST_REQUESTS, validateCost } from "../../../policy/request.ts";
+import { emitWarning, type Warning } from "../../../runtime/warnings.ts";
+import { HEADER_VERSIONS, type HeaderVersion } from "../response/rate-limit-headers.ts";
 import { type ByPolicy, isTable, PER_POLICY } from "./per-policy.ts";
-import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
 /** Returns the caller to count. A whole number counts as its digits. Undefined and "" are errors. */
 export type KeyFunction<Request> = (

@@ -16,8 +16,8 @@ import * as forKoa from "tidegate/koa";
 import * as forNext from "tidegate/next";
 import { redisStore } from "tidegate/redis";
 import { describe, it, type TestContext } from "vitest";
-import { listen } from "../adapter.ts";
-import { get } from "../contract-setup.ts";
+import { listen } from "../../adapter.ts";
+import { get } from "../../contract-setup.ts";
 
 type Options = forExpress.RequestLimit & { key?: () => string; cost?: number };
 type CreateApplication = (options: Options) => Promise<RequestListener | Server>;

@@ -1,13 +1,13 @@
 // The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
 
-import type { Decision } from "../../decisions/decision.ts";
-import { IS_NODE, IS_WORKER } from "../../platform/node-module.ts";
-import { systemScheduler, systemTimer } from "../../runtime/system.ts";
-import { forwardedKey } from "./client.ts";
-import { denialAnswer } from "./denial-page.ts";
-import { ManualExchange, type RequestOutcome } from "./exchange.ts";
-import { HEADER_OPTIONS } from "./options.ts";
-import { visitOf } from "./visit.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import { IS_NODE, IS_WORKER } from "../../../platform/node-module.ts";
+import { systemScheduler, systemTimer } from "../../../runtime/system.ts";
+import { forwardedKey } from "../client-key.ts";
+import { ManualExchange, type RequestOutcome } from "../exchange.ts";
+import { HEADER_OPTIONS } from "../options/options.ts";
+import { denialAnswer } from "../response/denial-page.ts";
+import { visitOf } from "../visit.ts";
 
 /** How a request ended. */
 export interface WebOutcome extends RequestOutcome {

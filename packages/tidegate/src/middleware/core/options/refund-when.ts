@@ -1,6 +1,6 @@
 // Calls `refundWhen` after a response. Its mistakes can no longer become an error of the request.
 
-import { show } from "../../options/problem.ts";
+import { show } from "../../../options/problem.ts";
 
 /** A function that returns true for a refund. With a list of policies: one for each policy that may be refunded. */
 export type RefundWhen<Test, Name extends string = string> =

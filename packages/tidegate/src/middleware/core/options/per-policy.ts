@@ -1,8 +1,8 @@
 // The options that belong to one policy. In a list they must name it, or the limits of a customer would also replace
 // those of an IP address.
 
-import { isRecord } from "../../options/options.ts";
-import { invalid } from "../../options/problem.ts";
+import { isRecord } from "../../../options/options.ts";
+import { invalid } from "../../../options/problem.ts";
 
 export const PER_POLICY = ["key", "cost", "plan", "limits", "refundWhen"] as const;
 

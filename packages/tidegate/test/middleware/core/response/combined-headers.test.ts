@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Decision } from "tidegate";
 import { it } from "vitest";
-import { combineHeaders } from "../../../src/middleware/core/combined-headers.ts";
+import { combineHeaders } from "../../../../src/middleware/core/response/combined-headers.ts";
 
 function answer(limitName: string, remaining: number, allowed = true) {
   const decision: Decision = {

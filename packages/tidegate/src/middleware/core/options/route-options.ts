@@ -1,7 +1,7 @@
 // Options per route, for frameworks that have one middleware for all routes, methods or events.
 
-import { optionError } from "../../options/options.ts";
-import { memoize } from "../../platform/memoize.ts";
+import { optionError } from "../../../options/options.ts";
+import { memoize } from "../../../platform/memoize.ts";
 import { isForAll, PER_POLICY } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */

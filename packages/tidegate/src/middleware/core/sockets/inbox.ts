@@ -1,7 +1,7 @@
 // The messages of one socket. They are decided concurrently, and delivered in the order of their arrival.
 
+import { ManualExchange, type RequestOutcome } from "../exchange.ts";
 import type { Denied, Verdict } from "./call-guard.ts";
-import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
 const MAX_OPEN = 10_000;

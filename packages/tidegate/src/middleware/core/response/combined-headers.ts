@@ -1,8 +1,8 @@
 // The header fields of a response that several policies or middlewares have decided.
 
-import type { Decision } from "../../decisions/decision.ts";
-import type { PolicyDescription } from "../../limiter.ts";
-import { groupBy } from "../../platform/es2024.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { PolicyDescription } from "../../../limiter.ts";
+import { groupBy } from "../../../platform/es2024.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
 /** A decision and its header fields. */

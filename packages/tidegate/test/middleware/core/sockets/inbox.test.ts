@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { Inbox } from "../../../src/middleware/core/inbox.ts";
+import { Inbox } from "../../../../src/middleware/core/sockets/inbox.ts";
 
 const UNDECIDED = { decide: () => new Promise<never>(() => {}), deliver() {}, deny() {} };
 
