@@ -1,7 +1,8 @@
 // Stores that a test can both call by itself and pass to a limiter.
 
 import type { Store } from "tidegate";
-import { type AnyStore, type RemoteStore, shareStore, unwrapStore } from "tidegate/internal";
+import { type AnyStore, type RemoteStore, shareStore } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal/service";
 import { countRosters, type SharedStore } from "../../packages/tidegate/src/ports/shared-store.ts";
 import type { LocalStore, StoreProtocol } from "../../packages/tidegate/src/ports/store.ts";
 

@@ -30,8 +30,8 @@ function storeEntry(file: string, store: string, packages: readonly string[] = [
 
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
-  { files: ["errors.ts"], may: [], packages: [] },
   { files: ["platform/"], may: [], packages: ["node:", "@noble/hashes"] },
+  { files: ["errors.ts"], may: ["platform/"], packages: [] },
   { files: ["options/"], may: ["errors.ts"], packages: [] },
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
   { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
@@ -125,6 +125,7 @@ export const LAYERS: readonly Layer[] = [
   storeEntry("sqlite.ts", "stores/sql/", ["node:"]),
   storeEntry("cloudflare.ts", "stores/cloudflare/"),
   { files: ["fetch.ts"], may: ["middleware/", "outgoing/"], packages: [] },
+  { files: ["internal/platform.ts"], may: ["platform/"], packages: [] },
   { files: ["internal/options.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {

@@ -3,7 +3,8 @@
 
 import { type CheckRequest, TidegateError } from "tidegate";
 import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
-import { messageOf, requestError } from "tidegate/internal/options";
+import { requestError } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { CONNECT_MS, type Endpoint, RejectedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
 import { type BatchAnswer, type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";

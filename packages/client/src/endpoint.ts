@@ -9,7 +9,7 @@ import {
   systemRandom,
   type Timing,
 } from "tidegate/internal";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { ClientSettings } from "./client-options.ts";
 import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";

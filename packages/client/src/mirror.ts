@@ -16,7 +16,8 @@ import {
   type InternalTelemetry,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey, hasFallback, messageOf, setNewest } from "tidegate/internal/options";
+import { countedKey, hasFallback } from "tidegate/internal/options";
+import { messageOf, setNewest } from "tidegate/internal/platform";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
 import { createCounting, type LocalCall, type Offline, Uncounted } from "./offline.ts";

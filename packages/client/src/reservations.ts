@@ -9,7 +9,8 @@ import {
   runCall,
   validateCost,
 } from "tidegate/internal";
-import { MAX_RECORD_MS, messageOf, rejectBareNumber } from "tidegate/internal/options";
+import { MAX_RECORD_MS, rejectBareNumber } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";

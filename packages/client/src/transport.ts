@@ -1,6 +1,6 @@
 // Posts a batch to one endpoint: with node:http in Node and for Unix sockets, otherwise with fetch.
 
-import { IS_NODE } from "tidegate/internal";
+import { IS_NODE } from "tidegate/internal/platform";
 import type { ClientSettings } from "./client-options.ts";
 
 export interface BatchTransport {

@@ -14,7 +14,7 @@ import {
   slidingWindow,
   type TidegateError,
 } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal/service";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { nameTwins } from "tidegate-test-support/name-twins";

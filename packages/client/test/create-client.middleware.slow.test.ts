@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
-import { CallQueue, systemTimer, unwrapStore } from "tidegate/internal";
+import { CallQueue, systemTimer } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal/service";
 import { createClient } from "tidegate-client";
 import { suiteScope } from "tidegate-test-support/suite-scope";
 import { afterAll, test, vi } from "vitest";

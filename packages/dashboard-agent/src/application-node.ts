@@ -4,7 +4,8 @@
 import { hostname } from "node:os";
 import { threadId } from "node:worker_threads";
 import type { Limiter, Warning } from "tidegate";
-import { type Joinable, type StoreLink, sharedByCopies } from "tidegate/internal";
+import type { Joinable, StoreLink } from "tidegate/internal";
+import { sharedByCopies } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Change,

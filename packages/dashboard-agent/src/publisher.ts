@@ -1,6 +1,6 @@
 // Keeps the policies of an application published, and follows the dashboard's settings of the history.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   fingerprintOf,

@@ -11,7 +11,8 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from "js-yaml";
-import { countUpTo, describeProblem, redactText } from "tidegate/internal/options";
+import { describeProblem, redactText } from "tidegate/internal/options";
+import { countUpTo } from "tidegate/internal/platform";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
 import { Unquoted } from "./values.ts";

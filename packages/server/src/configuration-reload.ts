@@ -3,7 +3,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import { messageOf, show } from "tidegate/internal/options";
+import { show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { inSlices, nextTick, type Steps } from "tidegate-control/base";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";

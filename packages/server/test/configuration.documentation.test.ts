@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import { test } from "vitest";
+import { DEFAULT_OVERSHOOT } from "../../tidegate/src/policy/policy-options.ts";
 import { EXAMPLE_POLICIES, loadConfiguration, VARIABLES } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES } from "./config/support.ts";
 

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal/service";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";

@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import type { Decision } from "tidegate";
-import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import { eventually } from "tidegate-test-support/eventually";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { afterAll, beforeAll, beforeEach, describe, type TestContext, test } from "vitest";
+import { DEFAULT_OVERSHOOT } from "../../tidegate/src/policy/policy-options.ts";
 import { adminOf } from "./frontends/admin/support.ts";
 import { createGrpcClient, createHttpClient } from "./service-support.ts";
 import { readSeries } from "./telemetry/read-series.ts";

@@ -1,13 +1,8 @@
 // Replays a log against one policy, without a scenario file: first exactly, and then on several nodes.
 
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import {
-  COORDINATIONS,
-  compilePolicy,
-  invalid,
-  messageOf,
-  POLICY_OPTIONS,
-} from "tidegate/internal/options";
+import { COORDINATIONS, compilePolicy, invalid, POLICY_OPTIONS } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { describeLog } from "./logs/log-warnings.ts";
 import type { Log } from "./logs/read-log.ts";
 import { countDenials, replayExactly } from "./measure/replay-exactly.ts";

@@ -1,5 +1,7 @@
 // TidegateError, the only error type of Tidegate. It means misuse or a fault; a denial is a value, not an error.
 
+import { messageOf } from "./platform/message-of.ts";
+
 /**
  * All causes of errors.
  * - "INVALID_OPTION": an option is wrong. The error's `field` names it.
@@ -115,11 +117,6 @@ export const POSTPONED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
   "the store is busy; try again",
 );
-
-/** Returns the message of an error, or the text of any other value that was thrown. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
 
 /**
  * Whether an attempt to connect has timed out, also if Node then tried other addresses of the host in vain. The server

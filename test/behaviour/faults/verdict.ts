@@ -1,8 +1,8 @@
 // Compares the decisions of a run with the documented failure policies. Nothing here depends on the speed of the
 // machine.
 
-import { DEFAULT_OVERSHOOT } from "tidegate/internal/options";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
+import { DEFAULT_OVERSHOOT } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import {
   type CircuitEvent,
   CREDIT_MS,

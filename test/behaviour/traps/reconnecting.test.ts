@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { Cluster, Redis } from "ioredis";
 import { createClient } from "redis";
 import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
-import { unwrapStore } from "tidegate/internal";
+import { unwrapStore } from "tidegate/internal/service";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";

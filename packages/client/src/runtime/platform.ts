@@ -2,12 +2,12 @@
 
 import {
   createSystemClock,
-  IS_NODE,
   microtaskScheduler,
   systemScheduler,
   systemTimer,
   type Timing,
 } from "tidegate/internal";
+import { IS_NODE } from "tidegate/internal/platform";
 
 /**
  * Whether this is a process with sockets and one event loop. An edge runtime such as workerd is not: it cancels the

@@ -3,7 +3,8 @@
 
 import { hash } from "node:crypto";
 import type { LimitStatus } from "tidegate";
-import { canonicalKey, LargeMap, type PolicyIds } from "tidegate/internal/options";
+import { canonicalKey, type PolicyIds } from "tidegate/internal/options";
+import { LargeMap } from "tidegate/internal/platform";
 import type { Grant } from "tidegate/internal/service";
 import { toIso, toMs } from "../base/dates.ts";
 import type { Steps } from "../base/timers.ts";

@@ -5,11 +5,11 @@ import type { OverrideOptions, PolicyOptions } from "tidegate";
 import {
   type CompiledPolicy,
   canonicalKey,
-  LargeMap,
   type PolicyIds,
   readPolicy,
   readPolicyIds,
 } from "tidegate/internal/options";
+import { LargeMap } from "tidegate/internal/platform";
 import type { Steps } from "../base/timers.ts";
 import type { Change } from "./change-log.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";

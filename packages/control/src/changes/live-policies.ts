@@ -3,13 +3,8 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { Joinable, PolicyEntries } from "tidegate/internal";
-import {
-  canonicalKey,
-  groupBy,
-  messageOf,
-  optionError,
-  validateName,
-} from "tidegate/internal/options";
+import { canonicalKey, optionError, validateName } from "tidegate/internal/options";
+import { groupBy, messageOf } from "tidegate/internal/platform";
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";

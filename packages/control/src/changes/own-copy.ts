@@ -1,7 +1,7 @@
 // This node's copy of the log of changes, in memory and in its file. Its operations run one after another, so none of
 // them sees another one half done.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { toMs } from "../base/dates.ts";
 import { createQueue } from "../base/queue.ts";
 import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";

@@ -1,7 +1,8 @@
 // Builds one policy from the file and the run-time changes. Changes that do not fit are recorded as problems.
 
 import type { OverrideOptions } from "tidegate";
-import { canonicalKey, messageOf } from "tidegate/internal/options";
+import { canonicalKey } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Steps } from "../base/timers.ts";
 import { type Change, type ChangeLog, endOf } from "./change-log.ts";
 import { defineOverride, type PolicyDefinition, untilOf } from "./definitions.ts";

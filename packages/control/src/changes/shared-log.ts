@@ -5,7 +5,7 @@
 // Redis, the node compares all changes, and writes back those that the other copy lacks. A damaged copy in Redis counts
 // as lost: the node keeps the changes that it can read, and deletes the copy.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { toIso } from "../base/dates.ts";
 import { NotStoredError } from "../base/not-stored.ts";
 import { createQueue } from "../base/queue.ts";

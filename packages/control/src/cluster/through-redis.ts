@@ -1,7 +1,7 @@
 // Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
 // only while somebody watches them. All keys are in one slot.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { sleep, type Timers, within } from "../base/timers.ts";
 import {

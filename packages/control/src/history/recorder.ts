@@ -2,7 +2,8 @@
 // stored steps. Parts wait in memory while that fails. No check waits for any of this.
 
 import { createHmac } from "node:crypto";
-import { countedKey, messageOf } from "tidegate/internal/options";
+import { countedKey } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
 import { drawBytes } from "../base/random.ts";

@@ -1,6 +1,6 @@
 // The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
 
-import { groupBy } from "tidegate/internal/options";
+import { groupBy } from "tidegate/internal/platform";
 import { estimateDistinctKeys, mergeSketches } from "./distinct-keys.ts";
 
 /** How many keys a tally keeps in the history: the most denied ones, and those that used the most units. */

@@ -3,7 +3,8 @@
 import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport, PeerTls } from "tidegate/gossip";
-import { asTrustAnchors, messageOf } from "tidegate/internal/options";
+import { asTrustAnchors } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { readPemFiles } from "../config/pem-files.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Secure } from "../net/tcp-server.ts";

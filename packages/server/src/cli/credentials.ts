@@ -4,7 +4,8 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
-import { HAS_PLACEHOLDER, hasPlaceholder, messageOf } from "tidegate/internal/options";
+import { HAS_PLACEHOLDER, hasPlaceholder } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { CommandError, type Context } from "./context.ts";
 
 /** The token of a client as a header, and its certificates in PEM. */

@@ -1,7 +1,7 @@
 // The error for a port that cannot be listened on.
 
 import { TidegateError } from "tidegate";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 
 /** An address to listen on. */
 export interface Address {

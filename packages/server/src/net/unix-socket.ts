@@ -3,7 +3,8 @@
 import { once } from "node:events";
 import { lstat, unlink } from "node:fs/promises";
 import { connect, type Server } from "node:net";
-import { messageOf, optionError } from "tidegate/internal/options";
+import { optionError } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 
 /** @throws TidegateError INVALID_OPTION, field "socket", if the path is in use or cannot be created. */
 export async function listenOnSocket(server: Server, path: string): Promise<void> {

@@ -2,7 +2,7 @@
 // changes for those of a removed policy. Only one with `applications: true` shows them.
 
 import { isDeepStrictEqual } from "node:util";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Follower,

@@ -5,7 +5,7 @@ import { constants, write } from "node:fs";
 import { appendFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import type { Cost, Decision } from "tidegate";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { inSlices, mapSteps, type Timers, within, withoutOverlap } from "tidegate-control/base";
 import { printable } from "../base/words.ts";
 import type { DeniedRequest } from "./denial-ids.ts";

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 
 export interface Entry {
   readonly atMs: number;

@@ -1,7 +1,7 @@
 // Random numbers from a seed. Each purpose has its own stream, so that more draws for one do not change another.
 
 import type { Random } from "tidegate/internal";
-import { countUpTo } from "tidegate/internal/options";
+import { countUpTo } from "tidegate/internal/platform";
 
 /** Creates one stream of a seed. */
 export function createSeededRandom(seed: number, stream = 0): Random {

@@ -1,6 +1,6 @@
 // Sums for the report and its checks.
 
-import { countUpTo } from "tidegate/internal/options";
+import { countUpTo } from "tidegate/internal/platform";
 
 export function sum(numbers: Iterable<number>): number {
   let total = 0;

@@ -10,7 +10,7 @@ import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
 import { MAX_DURATION_MS } from "../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
-import { getOrCreate } from "../platform/memoize.ts";
+import { getOrCreate } from "../platform/collections.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { SHORT_QUEUE } from "../policy/request.ts";
 import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";

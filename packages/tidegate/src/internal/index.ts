@@ -25,8 +25,6 @@ export { combineDecisions, withDegraded } from "../decisions/combine.ts";
 export { createUnlimited } from "../decisions/decision.ts";
 export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
-export { IS_NODE } from "../platform/node-module.ts";
-export { sharedByCopies } from "../platform/shared-by-copies.ts";
 export { readBlockMs } from "../policy/block-duration.ts";
 export { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
 export { costOf, unitsOf } from "../policy/limit-set.ts";
@@ -49,7 +47,6 @@ export type { GossipProtocol } from "../ports/gossip-context.ts";
 export {
   type AnyStore,
   unwrapGossip,
-  unwrapStore,
   wrapGossip,
   wrapStore,
 } from "../ports/handles.ts";
@@ -82,5 +79,5 @@ export {
 } from "../runtime/system.ts";
 export { createSystemClock } from "../runtime/system-clock.ts";
 export { SERVICE_MESSAGES, withWarnings } from "../runtime/warnings.ts";
-export { InMemory, type InMemoryOptions } from "../stores/memory/memory-store.ts";
+export { InMemory } from "../stores/memory/memory-store.ts";
 export { describeRedisFault } from "../stores/redis/faults.ts";

@@ -13,7 +13,7 @@ export {
 } from "../algorithms/words.ts";
 export { isBlocked } from "../decisions/decision.ts";
 export { SOURCE_INDEX, SOURCES } from "../decisions/sources.ts";
-export { type FieldPath, type FieldProblem, formatPath, messageOf, reasonOf } from "../errors.ts";
+export { type FieldPath, type FieldProblem, formatPath, reasonOf } from "../errors.ts";
 export { canonicalKey } from "../options/address-ranges.ts";
 export {
   addressKey,
@@ -44,7 +44,6 @@ export {
   describeProblem,
   invalid,
   show,
-  within,
   withPath,
 } from "../options/problem.ts";
 export { redactText, redactUrl } from "../options/redact.ts";
@@ -61,9 +60,6 @@ export {
   type TrustedProxies,
   validateProxyRange,
 } from "../options/trusted-proxies.ts";
-export { countUpTo, setNewest } from "../platform/collections.ts";
-export { groupBy } from "../platform/es2024.ts";
-export { LargeMap } from "../platform/large-map.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
 export { countedKey, ownCopy } from "../policy/counted-key.ts";
 export type { LimitSet } from "../policy/limit-set.ts";
@@ -82,7 +78,6 @@ export {
 } from "../policy/policy.ts";
 export {
   COORDINATIONS,
-  DEFAULT_OVERSHOOT,
   dependsOnNodes,
   FAILURE_ANSWERS,
   hasFallback,

@@ -1,13 +1,8 @@
 import assert from "node:assert/strict";
 import { createLimiter, type FieldProblem, fixedWindow, TidegateError } from "tidegate";
-import {
-  describeProblem,
-  invalid,
-  parseRedisUrl,
-  within,
-  withPath,
-} from "tidegate/internal/options";
+import { describeProblem, invalid, parseRedisUrl, withPath } from "tidegate/internal/options";
 import { test } from "vitest";
+import { within } from "../../src/options/problem.ts";
 
 const TEXTS: readonly (readonly [FieldProblem, string])[] = [
   [{ path: ["cost"], expected: "a number", got: '"x"' }, 'cost must be a number, got "x"'],

@@ -6,11 +6,11 @@ import {
   ALGORITHMS,
   derivedName,
   describeLimit,
-  messageOf,
   optionError,
   readLimitId,
   validateLimit,
 } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 
 /** Reads "token-bucket capacity=100 refill=10/s". An empty value removes an option. */
 export function parseLimit(text: string): Limit {

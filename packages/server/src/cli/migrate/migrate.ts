@@ -2,7 +2,8 @@
 
 import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { messageOf, redactUrl } from "tidegate/internal/options";
+import { redactUrl } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
 import { type ChangeLog, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";

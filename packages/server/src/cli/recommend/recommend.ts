@@ -1,7 +1,8 @@
 // `tidegate recommend LOG`: lists the callers that several limits would deny, and prints a command to try one.
 
 import type { Limit } from "tidegate";
-import { messageOf, parseDuration, validateName } from "tidegate/internal/options";
+import { parseDuration, validateName } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { LogFields } from "tidegate-simulator";
 import { formatDuration, formatNumber, formatPercent, printable } from "../../base/words.ts";
 import { quote } from "../admin/admin-report.ts";

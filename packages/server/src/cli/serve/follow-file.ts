@@ -1,6 +1,6 @@
 // Loads the configuration again whenever one of its files changes.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
 import type { LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";

@@ -2,7 +2,8 @@
 
 import { basename } from "node:path";
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import { compilePolicy, messageOf, unknownName } from "tidegate/internal/options";
+import { compilePolicy, unknownName } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { type LogFields, simulateLog } from "tidegate-simulator";
 import { parseLimit } from "../admin/limit-option.ts";
 import { CommandError, type Context } from "../context.ts";

@@ -3,7 +3,8 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { didYouMean, messageOf, show } from "tidegate/internal/options";
+import { didYouMean, show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { whyUnreadable } from "tidegate-schema";
 import {
   formatReport,

@@ -1,7 +1,8 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
 import type { Limit, Limiter } from "tidegate";
-import { messageOf, requestError } from "tidegate/internal/options";
+import { requestError } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { buildDescriptorKey } from "./descriptor-key.ts";
 import type { Domain } from "./envoy-settings.ts";

@@ -6,10 +6,10 @@ import {
   DEFAULT_TIMEOUT_MS,
   MAX_LIST_REQUESTS,
   MAX_TIMEOUT_MS,
-  messageOf,
   requestError,
   show,
 } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { withDefaultTimeout } from "tidegate/internal/service";
 import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";

@@ -1,7 +1,8 @@
 // CL.THROTTLE, with the arguments, replies and error messages of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
 import type { Decision, Limit } from "tidegate";
-import { MAX_UNITS, messageOf, validateLimit } from "tidegate/internal/options";
+import { MAX_UNITS, validateLimit } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
 import type { RespCommand } from "./command.ts";

@@ -1,7 +1,7 @@
 // Decodes the messages of clients with protobufjs, as the files in proto/ define them.
 
 import type { Reader, Type } from "protobufjs";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { loadProto, loadProtobufjs } from "./encoders.ts";
 
 /** The message of a client is invalid. The text can be sent to that client. */

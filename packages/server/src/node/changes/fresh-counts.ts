@@ -1,7 +1,8 @@
 // The warning before a change that replaces a count with a fresh one.
 
 import type { Limit } from "tidegate";
-import { compileLimits, groupBy, keptCounts, writtenLimits } from "tidegate/internal/options";
+import { compileLimits, keptCounts, writtenLimits } from "tidegate/internal/options";
+import { groupBy } from "tidegate/internal/platform";
 import {
   type Change,
   type LivePolicies,

@@ -2,7 +2,7 @@
 // count, so a large write can take many ticks of the event loop, and still be atomic.
 
 import { crc32 } from "node:zlib";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
 import { type Database, remedyFor, setMeta } from "../database/database.ts";
 

@@ -4,7 +4,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { HttpTransport } from "tidegate/gossip";
 import type { Peer } from "tidegate/internal";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type {
   Cluster,
   LogReplica,

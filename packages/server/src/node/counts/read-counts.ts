@@ -1,6 +1,6 @@
 // Reads the saved pages of counts in their order. A damaged database still yields all rows that can be reached.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Database } from "../database/database.ts";
 
 /** Starts the pages of gossip. Those of the store are JSON. */

@@ -2,7 +2,7 @@
 // with that. See docs/design/saved-counts.md.
 
 import type { Clock } from "tidegate";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { type SavedLines, SavedStore } from "tidegate/internal/service";
 import { type Logger, type Timers, withoutOverlap } from "tidegate-control/base";
 import { type Database, remedyFor } from "../database/database.ts";

@@ -4,7 +4,7 @@
 import { existsSync } from "node:fs";
 import type { Worker } from "node:worker_threads";
 import { TidegateError } from "tidegate";
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Logger } from "tidegate-control/base";
 import { startWorker } from "../../base/start-worker.ts";
 import type { Owner } from "./database-files.ts";

@@ -1,6 +1,6 @@
 // Chooses where a node keeps its history, and starts to record it.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import {
   expiryOf,
   HISTORY_DEFAULTS,

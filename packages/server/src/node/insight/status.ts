@@ -1,6 +1,6 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import {
   addTallies,
   digestOf,

@@ -7,7 +7,7 @@ import {
   type StoreDecision,
   withCrossed,
 } from "../../decisions/decision.ts";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 

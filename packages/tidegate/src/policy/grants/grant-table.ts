@@ -2,8 +2,9 @@
 // It is added last, after the plan and the override have chosen the limits, so it survives a change of either.
 
 import { MAX_UNITS } from "../../options/options.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import { LargeMap } from "../../platform/large-map.ts";
-import { getOrCreate, memoize } from "../../platform/memoize.ts";
+import { memoize } from "../../platform/memoize.ts";
 import { countedKey } from "../counted-key.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
 import { findRaised, type Grant, type GrantEntry, toUs } from "./granted-window.ts";

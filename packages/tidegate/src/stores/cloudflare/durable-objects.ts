@@ -2,10 +2,11 @@
 // share a fetch, so no request waits for that of another. A fetch is never repeated.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { messageOf, OVERLOADED, unavailable } from "../../errors.ts";
+import { OVERLOADED, unavailable } from "../../errors.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { fnv1a } from "../../platform/fnv1a.ts";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { messageOf } from "../../platform/message-of.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";

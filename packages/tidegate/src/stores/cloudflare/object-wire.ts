@@ -2,8 +2,9 @@
 // and shared objects, so each value that is not plain becomes an array with a tag.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { KeyUnavailableError, messageOf, TidegateError } from "../../errors.ts";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { KeyUnavailableError, TidegateError } from "../../errors.ts";
+import { getOrCreate } from "../../platform/collections.ts";
+import { messageOf } from "../../platform/message-of.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
 

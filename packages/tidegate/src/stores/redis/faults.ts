@@ -1,6 +1,7 @@
 // Errors for failed Redis calls, with a remedy if there is one.
 
-import { messageOf, TidegateError, unavailable } from "../../errors.ts";
+import { TidegateError, unavailable } from "../../errors.ts";
+import { messageOf } from "../../platform/message-of.ts";
 
 export const NO_MOCK =
   "a mock such as ioredis-mock cannot run Tidegate's scripts, so test in memory: leave out the store";

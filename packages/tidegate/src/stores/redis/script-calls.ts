@@ -1,4 +1,5 @@
-import { isBug, messageOf } from "../../errors.ts";
+import { isBug } from "../../errors.ts";
+import { messageOf } from "../../platform/message-of.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Listeners } from "../../ports/listeners.ts";
 import type { Warning } from "../../ports/telemetry.ts";

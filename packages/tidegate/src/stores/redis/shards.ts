@@ -2,7 +2,7 @@
 // accepts them, but runs the script on the server of its first key, so the other keys would be counted on any server.
 
 import { createHash } from "node:crypto";
-import { messageOf } from "../../errors.ts";
+import { messageOf } from "../../platform/message-of.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";

@@ -6,7 +6,7 @@ import { EntryLog } from "../../algorithms/state/entry-log.ts";
 import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
 import { briefState, type State } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";

@@ -2,7 +2,8 @@
 // See docs/design/databases.md.
 
 import type pg from "pg";
-import { isBug, isConnectTimeout, messageOf } from "../../errors.ts";
+import { isBug, isConnectTimeout } from "../../errors.ts";
+import { messageOf } from "../../platform/message-of.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { createPool, PostgresSession, type Statement, type TextRows } from "./postgres-session.ts";

@@ -13,7 +13,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
-import { InMemory, type InMemoryOptions, wrapStore } from "tidegate/internal";
+import { InMemory, wrapStore } from "tidegate/internal";
 import { SavedStore } from "tidegate/internal/service";
 import { EdgeFinder, withSomeEdges } from "tidegate-test-support/edges";
 import { fc } from "tidegate-test-support/fast-check";
@@ -33,6 +33,7 @@ import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { shareOfPolicy } from "../../../src/policy/shares/node-share.ts";
+import type { InMemoryOptions } from "../../../src/stores/memory/memory-store.ts";
 import { readLimits, writeLimits } from "../../../src/stores/rows/limit-format.ts";
 import { createServerClock } from "../../support/manual-clock.ts";
 

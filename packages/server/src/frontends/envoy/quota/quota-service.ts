@@ -1,6 +1,7 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
-import { countedKey, messageOf, show } from "tidegate/internal/options";
+import { countedKey, show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { drawBytes, within } from "tidegate-control/base";
 import { type ClaimLog, QuotaNode } from "tidegate-envoy-quota";
 import { CALLS } from "../../../calls/calls.ts";

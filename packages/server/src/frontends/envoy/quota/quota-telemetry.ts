@@ -1,6 +1,6 @@
 // The metrics and the problems of the quota service. Envoy reports no error if it gets no limit, so this side does.
 
-import { messageOf } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { OTHER_POLICIES } from "tidegate-control";
 import type { QuotaNode } from "tidegate-envoy-quota";
 import { by, type Metric } from "../../../telemetry/exposition.ts";

@@ -3,7 +3,8 @@
 
 import { hash } from "node:crypto";
 import { addAbortListener } from "node:events";
-import { messageOf, show } from "tidegate/internal/options";
+import { show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import { inSlices, within } from "tidegate-control/base";
 import type { FrontendContext } from "../../frontend.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";

@@ -1,7 +1,8 @@
 // Converts the resources of xDS to policies and domains. A control plane shows a rejection to nobody, so a rule that
 // cannot be used is skipped, and the others apply.
 
-import { describeProblem, messageOf, show } from "tidegate/internal/options";
+import { describeProblem, show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Steps } from "tidegate-control/base";
 import { parse, type SchemaProblem } from "tidegate-schema";
 import { type ImportedLimits, RatelimitImport } from "../ratelimit/ratelimit-import.ts";

@@ -3,10 +3,10 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
-import { messageOf } from "../../../errors.ts";
 import type { PeerAddress } from "../../../options/peer-address.ts";
 import { invalid } from "../../../options/problem.ts";
 import { asTrustAnchors } from "../../../options/trust-anchors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 
 /** The paths of gossip, and of the application's own requests. */
 export const PATH = "/gossip";

@@ -3,7 +3,7 @@
 // lines up to any point are a consistent copy, with versions from which the peers can continue. Request ids and
 // reservations are rows between these lines.
 
-import { messageOf } from "../../../errors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import type { SteadyClock } from "../../../ports/clock.ts";
 import type { SavedLines } from "../../../ports/gossip-context.ts";
 import type { Command } from "../../../ports/store.ts";

@@ -1,6 +1,6 @@
 // The lines in which a node saves its counts, and how it loads them at its start. saved-gossip.ts writes them.
 
-import { messageOf } from "../../../errors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { readMessage } from "../wire/read-message.ts";

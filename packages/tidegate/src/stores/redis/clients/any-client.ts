@@ -1,7 +1,7 @@
 // Sends the store's commands through a function of the application, for clients that Tidegate does not know.
 
 import { Buffer } from "node:buffer";
-import { messageOf } from "../../../errors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import { IS_WORKER } from "../../../platform/node-module.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 

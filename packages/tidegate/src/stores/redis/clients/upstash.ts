@@ -1,6 +1,6 @@
 // Sends the store's commands through a client of @upstash/redis, each as one HTTP request.
 
-import { messageOf } from "../../../errors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import { afterSteps } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";

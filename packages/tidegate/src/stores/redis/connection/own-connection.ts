@@ -7,7 +7,8 @@
 //   lost         wait           connecting, when ioredis reports the close. That is no failed attempt, so they wait on
 
 import type { Cluster, Redis } from "ioredis";
-import { isConnectTimeout, messageOf } from "../../../errors.ts";
+import { isConnectTimeout } from "../../../errors.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import { afterSteps, BACKGROUND, waitAtMost } from "../../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../../runtime/system.ts";
 import { createSystemClock } from "../../../runtime/system-clock.ts";

@@ -2,10 +2,10 @@
 
 import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { messageOf } from "../../../errors.ts";
 import { optionError, validateOptions } from "../../../options/options.ts";
 import { invalid } from "../../../options/problem.ts";
 import type { RedisUrl } from "../../../options/redis-url.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 
 /** Certificates for a `rediss://` URL; PEM strings. */
 export interface RedisTls {

@@ -1,5 +1,5 @@
-import { messageOf } from "../../../errors.ts";
 import { HAS_PLACEHOLDER, hasPlaceholder } from "../../../options/placeholder.ts";
+import { messageOf } from "../../../platform/message-of.ts";
 import { waitAtMost } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
 
