@@ -35,15 +35,12 @@ import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 /** Maximum number of inactive counts of a key. Further ones are merged. */
 const MAX_INACTIVE = 16;
 
-/**
- * Converts the states of the limits `before` to the limits `after`.
- * @param isPeek whether `keyState` must stay as it is. Otherwise, do not use it afterwards.
- */
+/** Converts a key's state from the limits `before` to the limits `after`. Do not use `keyState` afterwards. */
 export function carryOver(
   before: readonly CompiledLimit[],
   keyState: State,
   after: readonly CompiledLimit[],
-  isPeek = false,
+  { isPeek } = { isPeek: false },
 ): State {
   const { now } = keyState;
   const metadata = advanceMetadata(metadataOf(keyState), now);

@@ -169,7 +169,7 @@ export class KeySpace {
     const before = location.table.limitsOf(location.slot);
     const state = stateAt(location, now);
     if (sameRules(before, policy.limits)) return viewOf(before, state);
-    return carryOver(before, state, policy.limits, true);
+    return carryOver(before, state, policy.limits, { isPeek: true });
   }
 
   /** Finds a key under whichever limits it has, and changes nothing. */

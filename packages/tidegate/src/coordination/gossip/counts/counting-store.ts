@@ -164,7 +164,7 @@ export function raiseTo(
   const copy = stateOfCount(count, keyState.now);
   const other = sameRules(count.limits, limits)
     ? copy
-    : carryOver(count.limits, copy, limits, true);
+    : carryOver(count.limits, copy, limits, { isPeek: true });
   peek(limits, keyState, 0);
   peek(limits, other, 0);
   const differences = mapLimits(limits, keyState, (limit, state) => {
