@@ -1,102 +1,110 @@
-// Checks a new grant, and finds its calendar window.
+// Adds and revokes grants. A grant gives one key extra units for one period of a calendar window, such as 500 more
+// requests this month. Its id is an idempotency key, because the webhook of a purchase may be delivered twice.
+//
+// grant-period.ts decides which window a new grant raises, and until when. policy/grants/ applies it to requests.
 
-import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmetic.ts";
-import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
-import { formatInstant } from "../algorithms/state/state.ts";
 import type { KeyRequest } from "../limiter.ts";
 import { readInstant } from "../options/instant.ts";
-import {
-  joinWords,
-  MAX_UNITS,
-  optionError,
-  positiveInteger,
-  validateOptions,
-} from "../options/options.ts";
+import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import type { GrantOptions } from "../policy/grants/grant-table.ts";
-import {
-  findGrantedWindow,
-  type Grant,
-  idPairOf,
-  windowsOf,
-} from "../policy/grants/granted-window.ts";
+import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";
 import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
+import {
+  buildGrant,
+  chooseWindow,
+  findCalendarEnd,
+  findPeriodEnd,
+  findWindow,
+  type GrantTerms,
+  type KeyLimits,
+} from "./grant-period.ts";
 import { type Resolved, resolve } from "./requests/resolve-request.ts";
 
-const HOUR_US = 3_600_000_000;
-
+/** The service's records of a key. */
 interface KeyHistory {
-  /** The grant that has this id already. The options must repeat it, or a purchase would be lost. */
+  /** The key's existing grant with the same id, if there is one. */
   readonly earlier: Grant | undefined;
-  /** The limits of the key's last charge. It may have changed its plan since. */
-  readonly lastLimits?: LimitSet;
-  /** Otherwise the grant may be added again after a restart, and its billing day may have moved since. */
-  readonly isAddedOnce?: boolean;
+  /** The limits under which the key was last charged. */
+  readonly lastLimits: LimitSet;
+}
+
+/** See Limiter.addGrant(). */
+export function addGrant(context: CallContext, request: KeyRequest, options: GrantOptions): void {
+  const resolved = resolve(context, request);
+  const { entry, key, target } = resolved;
+  const terms = readTerms(context, options);
+  const limits = collectLimits(resolved, target.limits);
+
+  const earlier = context.entries.grants.of(entry.name, key).get(options.id);
+  if (earlier !== undefined) {
+    validateRetry(earlier, options, limits.all);
+    return;
+  }
+
+  // An application adds its grants again at every start, when the billing day may have moved. So its `periodEnd` is
+  // more reliable than the calendar.
+  const found = chooseWindow(limits.all, terms);
+  const grant = buildGrant(terms, limits, found, findPeriodEnd(found.window, terms));
+  context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
 }
 
 /**
- * Returns the grant to save.
+ * Like addGrant(), but returns the grant, which the service saves in its log of changes. A retry gets the earlier one.
  * @throws TidegateError as Limiter.addGrant().
  */
-export function readGrant(
+export function readServiceGrant(
   context: CallContext,
-  { entry, target }: Resolved,
+  resolved: Resolved,
   options: GrantOptions,
-  { earlier, lastLimits = target.limits, isAddedOnce }: KeyHistory,
+  { earlier, lastLimits }: KeyHistory,
 ): Grant {
-  rejectExpiry(options);
-  validateOptions("grant", options, ["id", "units", "limit", "at", "periodEnd"]);
-  validateId(options.id ?? "");
-  const units = positiveInteger("units", options.units, MAX_UNITS);
-  const nowUs = context.entries.clock.now();
-  const atUs = readTime("at", options.at) ?? nowUs;
-  const givenEndUs = readTime("periodEnd", options.periodEnd);
+  const terms = readTerms(context, options);
+  const limits = collectLimits(resolved, lastLimits);
 
-  const allSets = [lastLimits, ...limitSetsOf(entry.limits, entry.plans)];
-  if (earlier) {
-    validateRepeat(earlier, options, allSets);
+  if (earlier !== undefined) {
+    validateRetry(earlier, options, limits.all);
     return earlier;
   }
 
-  const at = formatInstant(atUs);
-  if (givenEndUs !== undefined && givenEndUs <= atUs) {
-    throw optionError("periodEnd", `after the time of the grant, ${at}`, options.periodEnd);
-  }
-
-  // Applications add their saved grants after each restart. An expired one raises nothing, so it need not fit the
-  // plans, which may have changed since.
-  const isExpired = givenEndUs !== undefined && givenEndUs <= nowUs;
-  if (options.limit === undefined && !isExpired) {
-    rejectSeveralWindows(allSets);
-  }
-
-  const { set, window } = findWindow(allSets, options.limit);
-  const ofUnit = windowsOf(set).filter(({ unit }) => unit === window.unit);
-  const granted = { limit: window.id, ids: ofUnit.map(idPairOf) };
-  const windowsIn = (sets: readonly LimitSet[]) =>
-    sets.flatMap((limits) => findGrantedWindow(limits, granted) ?? []);
-  if (givenEndUs !== undefined && !isExpired) {
-    rejectDistantEnd([window, ...windowsIn(allSets)], givenEndUs - atUs, options);
-  }
-
-  // Without a known plan, the key's next request may bring any of them.
-  const isPlanKnown = target.limits.plan !== undefined || target.limits.choice !== "";
-  const possibleWindows = windowsIn(isPlanKnown ? [lastLimits, set] : allSets);
-  const ends = possibleWindows.map((same) => findPeriodEnd(same, atUs));
-  const periodEnd = formatInstant(givenEndUs ?? Math.max(...ends));
-
-  // An end in the window's next period would hand out the units twice.
-  const latestUs = isAddedOnce ? findPeriodEnd(window, atUs) : Infinity;
-  const endUs = Math.min(findPeriodEnd(window, atUs, givenEndUs), latestUs);
-  const period = { per: window.period, end: formatInstant(endUs) };
-  return { ...granted, units, at, period, periodEnd };
+  // This grant is computed only once, so the calendar is right. With a daily window, a `periodEnd` of 00:30 would hand
+  // out the units again after midnight. Stop at the boundary.
+  const found = chooseWindow(limits.all, terms);
+  const calendarEndUs = findCalendarEnd(found.window, terms.atUs);
+  const endUs = Math.min(findPeriodEnd(found.window, terms), calendarEndUs);
+  return buildGrant(terms, limits, found, endUs);
 }
 
-/** An override takes an `until`. For a grant, the nearest name would be `units`, which misleads. */
-function rejectExpiry(options: GrantOptions): void {
+/** See Limiter.deleteGrant(). */
+export function deleteGrant(context: CallContext, request: KeyRequest, id: string): boolean {
+  const { entry, key } = resolve(context, request);
+  const grant = context.entries.grants.of(entry.name, key).get(id);
+  if (grant === undefined || grant.isUndone) return false;
+
+  // The purchase's webhook may be delivered again. Leave a tombstone, so that it cannot restore the units.
+  context.editor.setGrant({ policy: entry.name, key, id }, { ...grant, isUndone: true });
+  return true;
+}
+
+function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
+  rejectUntil(options);
+  validateOptions("grant", options, ["id", "units", "limit", "at", "periodEnd"]);
+  // The id is required here, but validateId() accepts undefined.
+  validateId(options.id ?? "");
+
+  const units = positiveInteger("units", options.units, MAX_UNITS);
+  const nowUs = context.entries.clock.now();
+  const atUs = readTime("at", options.at) ?? nowUs;
+  const periodEndUs = readTime("periodEnd", options.periodEnd);
+  const isExpired = periodEndUs !== undefined && periodEndUs <= nowUs;
+  return { options, units, atUs, periodEndUs, isExpired };
+}
+
+/** Overrides have an `until`, so callers try it here too. The usual error would suggest `units`, which misleads. */
+function rejectUntil(options: GrantOptions): void {
   if (!("until" in Object(options))) return;
 
   throw invalid({
@@ -106,98 +114,48 @@ function rejectExpiry(options: GrantOptions): void {
   });
 }
 
+/** Converts an optional time to microseconds since the epoch. */
 function readTime(field: string, value: GrantOptions["at"]): number | undefined {
   if (value === undefined) return undefined;
-  const us = readInstant(field, value);
-  if (!Number.isSafeInteger(us)) throw optionError(field, "before the year 2255", value);
-  return us;
-}
 
-/** The caller's end replaces that of the calendar, unless it is too far away for one period of this window. */
-function findPeriodEnd(window: CalendarWindowLimit, atUs: number, givenEndUs = Infinity): number {
-  if (givenEndUs - atUs <= longestPeriodUs(window)) return givenEndUs;
-  return window.calendar.boundariesAround(atUs)[2]!;
-}
-
-function longestPeriodUs({ period }: CalendarWindowLimit): number {
-  // The end of summer time adds an hour.
-  return (24 * DAYS_MAX[period] + 1) * HOUR_US;
-}
-
-/** Requests may bring any billing day, so a period can end at any time within its length, but no later. */
-function rejectDistantEnd(
-  windows: readonly CalendarWindowLimit[],
-  distanceUs: number,
-  { periodEnd }: GrantOptions,
-): void {
-  const longest = windows.reduce((a, b) => (longestPeriodUs(b) > longestPeriodUs(a) ? b : a));
-  if (distanceUs <= longestPeriodUs(longest)) return;
-
-  throw optionError(
-    "periodEnd",
-    `at most a ${longest.period} after the time of the grant`,
-    periodEnd,
-    "a grant lasts for one period of its limit, so pass the end of that period or leave it out",
-  );
-}
-
-/** The key may change its plan. Units that were bought for a month must not go to its daily window by default. */
-function rejectSeveralWindows(sets: readonly LimitSet[]): void {
-  if (sets.every((set) => windowsOf(set).length <= 1)) return;
-  throw limitError(sets, undefined, "the policy or a plan has several, so name the one to raise");
-}
-
-function validateRepeat(
-  earlier: Grant,
-  { id, units, limit }: GrantOptions,
-  sets: readonly LimitSet[],
-): void {
-  const taken = (reason: string) =>
-    optionError("id", "unique for each grant of a key", id, `${reason}, so choose another`);
-  if (earlier.isUndone) throw taken("the grant with this id was taken back");
-  // The key may have other windows by now.
-  const other =
-    limit === undefined || limit === earlier.limit ? undefined : findWindow(sets, limit);
-  if (units !== earlier.units || (other && other.window !== findGrantedWindow(other.set, earlier)))
-    throw taken(`this id has granted ${earlier.units} units of "${earlier.limit}"`);
-}
-
-/** Searches the lists of limits in their order. Without a name or id, it returns the first calendar window. */
-function findWindow(sets: readonly LimitSet[], wanted: string | undefined) {
-  for (const set of sets) {
-    const window = windowsOf(set).find(
-      (window) => wanted === undefined || wanted === nameIn(set, window) || wanted === window.id,
-    );
-    if (window) return { set, window };
+  const timeUs = readInstant(field, value);
+  if (!Number.isSafeInteger(timeUs)) {
+    throw optionError(field, "before the year 2255", value);
   }
-  throw limitError(sets, wanted, "to raise another kind of limit, use an override");
+  return timeUs;
 }
 
-function nameIn(set: LimitSet, window: LimitSet["limits"][number]): string {
-  return set.names[set.limits.indexOf(window)]!;
+function collectLimits({ entry, target }: Resolved, current: LimitSet): KeyLimits {
+  return {
+    current,
+    all: [current, ...limitSetsOf(entry.limits, entry.plans)],
+    isPlanKnown: target.limits.plan !== undefined || target.limits.choice !== "",
+  };
 }
 
-function limitError(sets: readonly LimitSet[], wanted: string | undefined, remedy: string) {
-  const names = new Set(sets.flatMap((set) => windowsOf(set).map((window) => nameIn(set, window))));
-  const choices = names.size > 0 ? `: ${joinWords([...names])}` : ", and the policy has none";
-  return optionError("limit", `a calendar window${choices}`, wanted, remedy);
+/** A second purchase under a used id would be lost silently, so anything but a true retry is an error. */
+function validateRetry(earlier: Grant, options: GrantOptions, sets: readonly LimitSet[]): void {
+  const { id, units, limit } = options;
+  if (earlier.isUndone) {
+    throw idInUseError(id, "the grant with this id was taken back");
+  }
+  if (!isSameWindow(earlier, limit, sets) || units !== earlier.units) {
+    throw idInUseError(id, `this id has granted ${earlier.units} units of "${earlier.limit}"`);
+  }
 }
 
-/** See Limiter.addGrant(). */
-export function addGrant(context: CallContext, request: KeyRequest, options: GrantOptions): void {
-  const resolved = resolve(context, request);
-  const { entry, key } = resolved;
-  const earlier = context.entries.grants.of(entry.name, key).get(options?.id);
-  const grant = readGrant(context, resolved, options, { earlier });
-  if (earlier === undefined)
-    context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
+function isSameWindow(
+  earlier: Grant,
+  nameOrId: string | undefined,
+  sets: readonly LimitSet[],
+): boolean {
+  // The key may have gained or lost windows since the first attempt, so a new lookup could reject a valid retry.
+  if (nameOrId === undefined || nameOrId === earlier.limit) return true;
+
+  const { set, window } = findWindow(sets, nameOrId);
+  return window === findGrantedWindow(set, earlier);
 }
 
-/** See Limiter.deleteGrant(). */
-export function deleteGrant(context: CallContext, request: KeyRequest, id: string): boolean {
-  const { entry, key } = resolve(context, request);
-  const grant = context.entries.grants.of(entry.name, key).get(id);
-  if (grant === undefined || grant.isUndone) return false;
-  context.editor.setGrant({ policy: entry.name, key, id }, { ...grant, isUndone: true });
-  return true;
+function idInUseError(id: string, reason: string): Error {
+  return optionError("id", "unique for each grant of a key", id, `${reason}, so choose another`);
 }

@@ -3,7 +3,7 @@
 
 export { contextOf } from "../calls/call-context.ts";
 export { countCheckSteps, withDefaultTimeout } from "../calls/default-timeout.ts";
-export { readGrant } from "../calls/grants.ts";
+export { readServiceGrant } from "../calls/grants.ts";
 export { resetInStore, validateReset } from "../calls/key-calls.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";

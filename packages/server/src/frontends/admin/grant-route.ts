@@ -5,7 +5,7 @@ import {
   contextOf,
   findRaised,
   type Grant,
-  readGrant,
+  readServiceGrant,
   rememberedChoice,
   resolve,
 } from "tidegate/internal/service";
@@ -36,9 +36,9 @@ export async function addGrant(
     const last = log.latest(target);
     const earlier = last && { ...((last.after ?? last.before) as Grant), isUndone: !last.isSet };
     const lastLimits = resolve(context, request).target.limits;
-    const history = { earlier, lastLimits, isAddedOnce: true };
+    const history = { earlier, lastLimits };
     const resolved = resolve(context, { policy, key });
-    const value = readGrant(context, resolved, { ...options, id, at: nowOf(call) }, history);
+    const value = readServiceGrant(context, resolved, { ...options, id, at: nowOf(call) }, history);
     return toChanges(log, last ? [] : [{ ...target, value, ...call.by }], policies, nowOf(call));
   });
   const change = showChange(changes.log, changes.log.latest(target)!);
