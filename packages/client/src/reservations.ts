@@ -95,10 +95,7 @@ async function settle(remote: Remote, reservation: Held, used: Used): Promise<Se
       return post(undefined);
     }
   };
-  return (
-    local ??
-    remote.resender.settle(held, send, { parts: [], decide: () => failOpen(listIn(held)[0]!) })
-  );
+  return local ?? remote.resender.settle(held, send, () => failOpen(listIn(held)[0]!));
 }
 
 /** Leaves out the requests of a list that were allowed without a count. They would seem to be lost. */

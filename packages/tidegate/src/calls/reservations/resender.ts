@@ -1,157 +1,181 @@
-// Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
+// Retries settlements that failed because the store, or the service, was unavailable. A settlement replaces the
+// estimate of a reservation by its true cost. It is idempotent, so sending it again is safe.
+//
+// The caller gets `pending: true` at once. The retries go on in the background, in rounds, until the settlement has an
+// answer or the reservation has expired.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { createFailOpen } from "../../decisions/store-failure.ts";
 import { isUnavailable } from "../../errors.ts";
 import type { CheckRequest, Held, Settlement } from "../../limiter.ts";
-import type { Policy } from "../../policy/policy.ts";
 import { requestsOf, toRequestList } from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 
-const PAUSE_MS = 500;
-/** Settlements that are sent at once. If all of them fail, the others wait for the next round. */
-const BATCH = 100;
+const ROUND_PAUSE_MS = 500;
+/** The number of settlements that are sent at once. */
+const BATCH_SIZE = 100;
 /** For a reservation that comes without its `ttlMs`. */
 const DEFAULT_TTL_MS = 60_000;
-const MAX_BYTES = 2 ** 25;
-/** Sizes in memory, without strings: of the settlement of a request with eight units, and of each of its own limits. */
+
+const DEFAULT_MAX_BYTES = 2 ** 25;
+/** The memory for the settlement of one request with eight units, without its strings. */
 const REQUEST_BYTES = 2_400;
+/** The memory for each limit that a request brings itself. */
 const LIMIT_BYTES = 3_000;
 
-const LOST: Warning = {
+const SETTLEMENT_LOST: Warning = {
   code: "TIDEGATE_SETTLEMENT_LOST",
   message:
     "A settlement was lost, because the store was unavailable until the reservation expired or the limiter " +
     "closed. The estimate stays charged. Give reservations a longer ttl.",
 };
 
-interface Unsent {
+interface PendingSettlement {
   readonly send: () => Promise<Settlement>;
-  readonly untilUs: number;
+  readonly expiresAtUs: number;
   readonly bytes: number;
 }
 
-/** The parts of a settlement without an answer, and a function that combines their decisions. */
-export interface Unanswered {
-  readonly parts: readonly { policy: Policy; key: string; decision: Decision | undefined }[];
-  decide(): Decision;
-}
-
-/** The parts of a limiter that its SettlementSender uses. */
 export interface ResenderOptions {
-  /** Waits between two tries. */
   readonly timer: Timer;
-  /** Measures the ttl, after which a settlement is given up. */
   readonly clock: Clock;
-  /** Reports a settlement that is lost. */
   readonly warn: (warning: Warning) => void;
-  /** The most memory for settlements that wait. */
+  /** The maximum memory for pending settlements. With 0, nothing is retried. */
   readonly maxBytes?: number | undefined;
 }
 
 export class Resender {
   readonly #options: ResenderOptions;
-  readonly #unsent = new Map<string, Unsent>();
-  #bytes = 0;
-  /** Set while a round is planned or runs. */
-  #cancel: (() => void) | undefined;
+  /** By the name of the reservation, in the order of the next round. */
+  readonly #pending = new Map<string, PendingSettlement>();
+  #pendingBytes = 0;
+  /** Set while a round is planned or running. */
+  #cancelRound: (() => void) | undefined;
   #isClosed = false;
 
   constructor(options: ResenderOptions) {
     this.#options = options;
   }
 
+  /**
+   * Sends a settlement, and queues it for retries if the store is unavailable. Rejects if it cannot be queued.
+   * @param failOpen creates the decision that the caller gets in place of the store's.
+   */
   settle(
     held: Held,
     send: () => Settlement | Promise<Settlement>,
-    unanswered: Unanswered,
+    failOpen: () => Decision,
   ): Settlement | Promise<Settlement> {
-    const waiting = this.#unsent.size === 0 ? undefined : this.#unsent.get(nameOf(held));
-    const sent =
-      waiting?.send().then((settlement) => {
-        this.#remove(nameOf(held));
-        return settlement;
-      }) ?? send();
-    if (!("then" in sent)) return sent;
-    return sent.catch((error) => {
-      const pending = held.ttlMs !== 0;
-      if (!isUnavailable(error) || (pending && !this.#add(held, async () => send()))) throw error;
-      for (const part of unanswered.parts)
-        part.decision = createFailOpen(part.policy, part.key, 0, 0);
-      return { ...unanswered.decide(), settled: false, pending };
+    // Only the first settlement of a reservation counts. If that is still pending, send it in place of this one.
+    const answer = this.#resendIfPending(held) ?? send();
+    if (!("then" in answer)) return answer;
+
+    return answer.catch((error) => {
+      if (!isUnavailable(error)) throw error;
+
+      // A reservation with a ttl of 0 holds nothing, so a retry would change nothing.
+      const needsRetry = held.ttlMs !== 0;
+      if (needsRetry) {
+        const isQueued = this.#enqueue(held, async () => send());
+        if (!isQueued) throw error;
+      }
+      return { ...failOpen(), settled: false, pending: needsRetry };
     });
   }
 
-  #add(held: Held, send: Unsent["send"]): boolean {
+  /** Gives the pending settlements a last try. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancelRound?.();
+
+    await this.#runRound();
+    if (this.#pending.size > 0) this.#options.warn(SETTLEMENT_LOST);
+  }
+
+  #resendIfPending(held: Held): Promise<Settlement> | undefined {
+    // The usual case, in which we save building the name.
+    if (this.#pending.size === 0) return undefined;
+
     const name = nameOf(held);
-    if (this.#unsent.has(name)) return true;
-    const { clock, maxBytes = MAX_BYTES } = this.#options;
-    const bytes = toRequestList(requestsOf(held)).reduce(
-      (sum, request) => sum + bytesOf(request),
-      0,
-    );
-    if (this.#isClosed || this.#bytes + bytes > maxBytes) return false;
-    const untilUs = clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
-    this.#unsent.set(name, { send, untilUs, bytes });
-    this.#bytes += bytes;
-    this.#cancel ??= this.#plan();
+    const answer = this.#pending.get(name)?.send();
+    return answer?.then((settlement) => {
+      this.#remove(name);
+      return settlement;
+    });
+  }
+
+  /** Returns false if the resender is closed or its memory is full. */
+  #enqueue(held: Held, send: PendingSettlement["send"]): boolean {
+    const name = nameOf(held);
+    if (this.#pending.has(name)) return true;
+
+    const { clock, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const requests = toRequestList(requestsOf(held));
+    const bytes = requests.reduce((sum, request) => sum + estimateBytes(request), 0);
+    if (this.#isClosed || this.#pendingBytes + bytes > maxBytes) return false;
+
+    const expiresAtUs = clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
+    this.#pending.set(name, { send, expiresAtUs, bytes });
+    this.#pendingBytes += bytes;
+    this.#cancelRound ??= this.#planRound();
     return true;
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancel?.();
-    await this.#round();
-    if (this.#unsent.size > 0) this.#options.warn(LOST);
-  }
-
-  #plan(): () => void {
-    return this.#options.timer.after(PAUSE_MS, async () => {
-      await this.#round();
-      this.#cancel = this.#unsent.size > 0 && !this.#isClosed ? this.#plan() : undefined;
+  #planRound(): () => void {
+    return this.#options.timer.after(ROUND_PAUSE_MS, async () => {
+      await this.#runRound();
+      const needsAnother = this.#pending.size > 0 && !this.#isClosed;
+      this.#cancelRound = needsAnother ? this.#planRound() : undefined;
     });
   }
 
-  async #round(): Promise<void> {
-    const all = [...this.#unsent];
-    for (let first = 0; first < all.length; first += BATCH) {
-      const ended = await Promise.all(
-        all.slice(first, first + BATCH).map((entry) => this.#send(...entry)),
-      );
-      if (!ended.includes(true)) return;
+  async #runRound(): Promise<void> {
+    const entries = [...this.#pending];
+    for (let start = 0; start < entries.length; start += BATCH_SIZE) {
+      const batch = entries.slice(start, start + BATCH_SIZE);
+      const finished = await Promise.all(batch.map((entry) => this.#retry(...entry)));
+
+      // If a whole batch has failed, the store is probably still down. The others wait for the next round.
+      if (!finished.includes(true)) return;
     }
   }
 
-  /** Returns whether the settlement is over. If not, it moves to the end: other servers of a Cluster may answer. */
-  async #send(name: string, unsent: Unsent): Promise<boolean> {
-    const isLate = this.#options.clock.now() >= unsent.untilUs;
-    if (isLate) this.#options.warn(LOST);
-    const isOver =
-      isLate ||
-      (await unsent.send().then(
-        () => true,
-        (error) => !isUnavailable(error),
-      ));
-    if (isOver) this.#remove(name);
-    else if (this.#unsent.delete(name)) this.#unsent.set(name, unsent);
-    return isOver;
+  /** Returns whether the settlement is finished: answered, rejected for good, or expired. */
+  async #retry(name: string, settlement: PendingSettlement): Promise<boolean> {
+    if (this.#options.clock.now() >= settlement.expiresAtUs) {
+      this.#options.warn(SETTLEMENT_LOST);
+      this.#remove(name);
+      return true;
+    }
+
+    const isFinished = await settlement.send().then(
+      () => true,
+      (error) => !isUnavailable(error),
+    );
+    if (isFinished) {
+      this.#remove(name);
+    } else if (this.#pending.has(name)) {
+      // Move it to the end, so that one dead server of a Cluster does not hold up the settlements for the others.
+      this.#pending.delete(name);
+      this.#pending.set(name, settlement);
+    }
+    return isFinished;
   }
 
   #remove(name: string): void {
-    this.#bytes -= this.#unsent.get(name)?.bytes ?? 0;
-    this.#unsent.delete(name);
+    this.#pendingBytes -= this.#pending.get(name)?.bytes ?? 0;
+    this.#pending.delete(name);
   }
 }
 
-/** The caller chooses the length of all strings, also of units that no limit has. */
-function bytesOf({ policy, key, cost, plan, limits }: CheckRequest): number {
-  const { length } = JSON.stringify([policy, key, cost, plan, limits]);
-  return REQUEST_BYTES + 4 * length + LIMIT_BYTES * (limits?.length ?? 0);
+/** The caller controls the length of every string in a request, even the names of units that no limit has. */
+function estimateBytes({ policy, key, cost, plan, limits }: CheckRequest): number {
+  const characters = JSON.stringify([policy, key, cost, plan, limits]).length;
+  return REQUEST_BYTES + 4 * characters + LIMIT_BYTES * (limits?.length ?? 0);
 }
 
-/** An id is unique only for its policy and key. */
+/** Identifies a reservation. Its id alone is unique only for one policy and key. */
 function nameOf(held: Held): string {
   const requests = toRequestList(requestsOf(held));
   return JSON.stringify([held.id, requests.map(({ policy, key }) => [policy, key])]);

@@ -1,6 +1,7 @@
 // settle and extend: the calls that change a reservation.
 
 import { isCounted } from "../../decisions/decision.ts";
+import { createFailOpen } from "../../decisions/store-failure.ts";
 import type { CheckRequest, Cost, Held, Reservation, Settlement, Used } from "../../limiter.ts";
 import { costOf, unitsOf } from "../../policy/limit-set.ts";
 import {
@@ -37,8 +38,10 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
       reportCrossed(list.context.telemetry, decision);
       return { ...decision, settled, pending: false };
     });
-  const unanswered = { parts: list.parts, decide: () => buildListDecision(list) };
-  return context.resender.settle(held, send, unanswered);
+  return context.resender.settle(held, send, () => {
+    for (const part of list.parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
+    return buildListDecision(list);
+  });
 }
 
 export function extend(context: CallContext, held: Held): Awaitable<boolean> {
