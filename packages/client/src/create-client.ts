@@ -2,15 +2,15 @@
 
 import { type Limiter, TidegateError, type Warning } from "tidegate";
 import {
+  createReadAll,
   createSystemClock,
   EXACT_KEY_WARNING,
+  JobScheduler,
   looksLikePattern,
   PatientReads,
   readBlockMs,
-  readingAll,
   runCall,
   systemTimer,
-  Turns,
 } from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
@@ -40,7 +40,7 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const waiting: Turns = new Turns(calls, { timer, clock }, { isShared: true });
+  const waiting: JobScheduler = new JobScheduler(calls, { timer, clock }, { isShared: true });
   const warnOnce = oncePerCode(remote);
   const warnOfPattern = (key: string) => {
     if (looksLikePattern(key)) warnOnce(EXACT_KEY_WARNING);
@@ -48,7 +48,7 @@ export function createClient<Name extends string = string>(options: ClientOption
   const client: Limiter = {
     ...calls,
     schedule: waiting.schedule.bind(waiting) as Limiter["schedule"],
-    usage: readingAll(createTiming().scheduler, (request) => {
+    usage: createReadAll(createTiming().scheduler, (request) => {
       const body = keyBody(request);
       const read = () => remote.call({ method: "usage", body });
       // In an edge runtime, no request may wait for the calls of another.

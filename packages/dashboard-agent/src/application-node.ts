@@ -4,7 +4,7 @@
 import { hostname } from "node:os";
 import { threadId } from "node:worker_threads";
 import type { Limiter, Warning } from "tidegate";
-import type { Joinable, StoreLink } from "tidegate/internal";
+import type { DashboardHandle, StoreLink } from "tidegate/internal";
 import { sharedByCopies } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
@@ -30,7 +30,7 @@ import { Publisher } from "./publisher.ts";
 import { beforeExit } from "./runtime/host.ts";
 import { WatchedRedis } from "./watched-redis.ts";
 
-type Parts = Joinable & { readonly link: StoreLink };
+type Parts = DashboardHandle & { readonly link: StoreLink };
 
 /** The start tries to reach Redis for this long. */
 const START_MS = 3_000;

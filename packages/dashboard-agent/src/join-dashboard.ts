@@ -1,5 +1,5 @@
 import type { Limiter } from "tidegate";
-import { joinableOf, validateOptions } from "tidegate/internal";
+import { dashboardHandleOf, validateOptions } from "tidegate/internal";
 import { invalid, optionError, rejectPlaceholder } from "tidegate/internal/options";
 import { ApplicationNode } from "./application-node.ts";
 import { defaultName, historySecret, isBuilding, serverlessVariable } from "./runtime/host.ts";
@@ -25,8 +25,8 @@ const USE_THE_SERVICE =
  */
 export async function joinDashboard(limiter: Limiter, options: JoinOptions = {}): Promise<void> {
   validateOptions("joinDashboard", options, ["name"]);
-  const joinable = joinableOf(limiter);
-  if (joinable === undefined)
+  const handle = dashboardHandleOf(limiter);
+  if (handle === undefined)
     throw invalid({
       path: ["limiter"],
       expected:
@@ -34,7 +34,7 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
       remedy:
         "`npm ls tidegate` lists the versions; with tidegate-client, use the service's own dashboard",
     });
-  const { link, context } = joinable;
+  const { link, context } = handle;
   context.requireOpen();
   if (link === undefined)
     throw invalid({
@@ -55,6 +55,6 @@ export async function joinDashboard(limiter: Limiter, options: JoinOptions = {})
     throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
   if (isBuilding()) return;
   rejectPlaceholder("TIDEGATE_HISTORY_SECRET", historySecret(), "set it to the secret itself");
-  joinable.node ??= new ApplicationNode(limiter, { ...joinable, link }, name);
-  return joinable.node.ready;
+  handle.node ??= new ApplicationNode(limiter, { ...handle, link }, name);
+  return handle.node.ready;
 }

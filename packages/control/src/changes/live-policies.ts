@@ -2,7 +2,7 @@
 // changed policy is built beside the old one, in slices, and then replaces it at once.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import type { Joinable, PolicyEntries } from "tidegate/internal";
+import type { DashboardHandle, PolicyEntries } from "tidegate/internal";
 import { canonicalKey, optionError, validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
 import { createQueue } from "../base/queue.ts";
@@ -41,7 +41,7 @@ export interface LivePoliciesOptions {
   readonly isApplication?: boolean;
   readonly entries: PolicyEntries;
   /** The compiler of the library copy that created `entries`, which may differ from ours. */
-  readonly compilePolicy?: Joinable["compilePolicy"];
+  readonly compilePolicy?: DashboardHandle["compilePolicy"];
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly sharedClock: SharedClock;

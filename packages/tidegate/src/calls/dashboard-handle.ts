@@ -8,9 +8,9 @@ import type { StoreLink } from "../ports/shared-store.ts";
 import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 
-export const JOINABLE = sharedSymbol("joinable");
+export const DASHBOARD_HANDLE = sharedSymbol("dashboardHandle");
 
-export interface Joinable {
+export interface DashboardHandle {
   readonly context: CallContext;
   readonly compilePolicy: typeof compilePolicy;
   readonly link: StoreLink | undefined;
@@ -26,8 +26,8 @@ export interface Joinable {
   };
 }
 
-export function joinableOf(limiter: Limiter): Joinable | undefined {
-  return Object(limiter)[JOINABLE];
+export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined {
+  return Object(limiter)[DASHBOARD_HANDLE];
 }
 
 /** Passes on events of the stores, which take their hooks before a limiter can join. */

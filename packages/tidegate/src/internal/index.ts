@@ -4,14 +4,14 @@
 export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
 export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
-export { type Joinable, joinableOf } from "../calls/dashboard-handle.ts";
+export { type DashboardHandle, dashboardHandleOf } from "../calls/dashboard-handle.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
 export type { PolicyEditor, PolicyEntries } from "../calls/requests/policy-entries.ts";
 export { Resender } from "../calls/reservations/resender.ts";
 export type { Reservations } from "../calls/reservations/reservations.ts";
-export { readingAll } from "../calls/usage/read-all.ts";
+export { createReadAll } from "../calls/usage/read-all.ts";
 export { isReported } from "../calls/waiting/keeps-waiting.ts";
-export { Turns } from "../calls/waiting/schedule.ts";
+export { JobScheduler } from "../calls/waiting/schedule.ts";
 export { Circuit } from "../coordination/central/breaker/circuit.ts";
 export { FailureAnswers } from "../coordination/central/fallback/failure-answers.ts";
 export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";

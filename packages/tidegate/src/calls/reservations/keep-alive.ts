@@ -7,7 +7,7 @@ import type { Timer } from "../../ports/timer.ts";
 const EXTENSIONS_PER_TTL = 3;
 
 /** Extends a reservation until the returned function is called. Aborts `lost` if it is lost, or its ttl has ended. */
-export function keep(
+export function keepAlive(
   limiter: Pick<Limiter, "extend">,
   timer: Timer,
   reservation: Reservation,

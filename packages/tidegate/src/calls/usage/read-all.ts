@@ -11,7 +11,7 @@ const BATCH = 100;
  * Returns a call for one request or a list. Other work runs between two batches.
  * @param prepare validates a request, and returns its read.
  */
-export function readingAll<Result>(
+export function createReadAll<Result>(
   scheduler: Scheduler,
   prepare: (request: KeyRequest) => () => Promise<Result>,
 ) {

@@ -4,7 +4,7 @@ import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { WaiterHint } from "../../policy/request.ts";
 
 /** Whether a waiter asks again after a decision. */
-export function waitsOn(
+export function keepsWaiting(
   { allowed, retryAfterMs, onlyHeld }: Decision,
   { leftMs = Number.POSITIVE_INFINITY }: WaiterHint,
 ): boolean {
@@ -15,6 +15,6 @@ export function waitsOn(
 /** Whether a decision goes to the telemetry. A wait must hide neither a threshold, nor an outage or overload. */
 export function isReported(decision: Decision, waiter: WaiterHint | undefined): boolean {
   if (waiter?.deniedBy !== undefined) return !decision.allowed;
-  if (waiter === undefined || !waitsOn(decision, waiter)) return true;
+  if (waiter === undefined || !keepsWaiting(decision, waiter)) return true;
   return decision.crossed !== undefined || (!isCounted(decision) && waiter.deniedMs === undefined);
 }

@@ -6,7 +6,7 @@ import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { keep } from "../reservations/keep-alive.ts";
+import { keepAlive } from "../reservations/keep-alive.ts";
 import type { Waiter } from "./wait-queues.ts";
 
 /** One call of schedule(). */
@@ -62,7 +62,7 @@ export class OpenJobs {
 
   /** Extends a reservation until it is settled. */
   keep(job: Job, reservation: Reservation): void {
-    const start = () => keep(this.#calls, this.#timer, reservation, job.lost);
+    const start = () => keepAlive(this.#calls, this.#timer, reservation, job.lost);
     this.#kept.set(reservation.id, { job, reservation, start, stop: start() });
   }
 

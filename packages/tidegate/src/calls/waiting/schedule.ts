@@ -35,7 +35,7 @@ import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { onAbort } from "../abort.ts";
 import { type Reservations, readTtl } from "../reservations/reservations.ts";
-import { waitsOn } from "./keeps-waiting.ts";
+import { keepsWaiting } from "./keeps-waiting.ts";
 import { type Job, OpenJobs } from "./open-jobs.ts";
 import { keyOfQueue, queueNameOf } from "./queue-name.ts";
 import { QueuePositions, WaiterPosition } from "./queue-positions.ts";
@@ -75,7 +75,7 @@ const CLOSE_TIMEOUT_MS = 5_000;
  * and runs. If C's `maxWait` ends before its turn, it gets B's denial and has taken nothing; if B has no answer yet, C
  * asks once itself. Under a rate, B's denial also shows whether C's turn can come in time (forecast.ts).
  */
-export class Turns {
+export class JobScheduler {
   readonly #timer: Timer;
   readonly #clock: Clock;
   readonly #queues = new WaitQueues();
@@ -276,7 +276,7 @@ export class Turns {
         queues.timeNextCall(waiter, reply);
         return decision;
       }
-      if (!waitsOn(decision, hint)) {
+      if (!keepsWaiting(decision, hint)) {
         queues.shareDenial(waiter, decision, askedUs);
         return decision;
       }
