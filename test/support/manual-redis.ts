@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { adaptClient } from "../../packages/tidegate/src/stores/redis/clients/choose-adapter.ts";
 import { createKeyNames } from "../../packages/tidegate/src/stores/redis/protocol/key.ts";
-import { InRedis } from "../../packages/tidegate/src/stores/redis/redis-store.ts";
+import { RedisStore } from "../../packages/tidegate/src/stores/redis/redis-store.ts";
 import { SCRIPT, type Script } from "../../packages/tidegate/src/stores/redis/script.ts";
 import type { RedisServer } from "./redis-server.ts";
 
@@ -31,15 +31,19 @@ export function openManualRedis(
   clock: { now(): number },
   prefix: string,
   script?: string,
-): InRedis {
-  return new InRedis(adaptClient(server.client), script ? onManualClock(script) : MANUAL_SCRIPT, {
-    prefix,
-    nameOf: createKeyNames(prefix, undefined),
-    maxBatch: 128,
-    scheduler: { afterTick: (work) => setImmediate(work) },
-    timer: { after: () => () => {} },
-    clock,
-  });
+): RedisStore {
+  return new RedisStore(
+    adaptClient(server.client),
+    script ? onManualClock(script) : MANUAL_SCRIPT,
+    {
+      prefix,
+      nameOf: createKeyNames(prefix, undefined),
+      maxBatch: 128,
+      scheduler: { afterTick: (work) => setImmediate(work) },
+      timer: { after: () => () => {} },
+      clock,
+    },
+  );
 }
 
 /** Returns Lua that records an expiry. The real one is later than any test ends, and only shows that there is one. */

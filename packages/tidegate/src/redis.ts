@@ -10,8 +10,9 @@ import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
 import type { SharedStoreOptions, StoreLink } from "./ports/shared-store.ts";
 import { outsideRequest } from "./runtime/outside-request.ts";
+import { watchPauses } from "./runtime/pause-watch.ts";
 import { microtaskScheduler, systemScheduler, systemTimer } from "./runtime/system.ts";
-import { createSystemClock, watchPauses } from "./runtime/system-clock.ts";
+import { createSystemClock } from "./runtime/system-clock.ts";
 import { adaptSend, type RedisSend } from "./stores/redis/clients/any-client.ts";
 import {
   adaptClient,
@@ -23,7 +24,7 @@ import { OwnConnection } from "./stores/redis/connection/own-connection.ts";
 import type { RedisTls } from "./stores/redis/connection/redis-tls.ts";
 import { createKeyNames, type HashTag, withLastResult } from "./stores/redis/protocol/key.ts";
 import { type RedisCommands, sendOutsideRequests } from "./stores/redis/redis-commands.ts";
-import { InRedis } from "./stores/redis/redis-store.ts";
+import { RedisStore } from "./stores/redis/redis-store.ts";
 import { ReplicatedCommands } from "./stores/redis/replicas.ts";
 import { SCRIPT } from "./stores/redis/script.ts";
 
@@ -97,7 +98,11 @@ export interface RedisStoreOptions extends SharedStoreOptions {
 }
 
 const DEFAULT_MAX_BATCH = 128;
+const LARGEST_MAX_BATCH = 1_000;
 const MAX_REPLICAS = 16;
+
+/** The options after validation, with their defaults. The prefix includes that of the client. */
+type ValidOptions = RedisStoreOptions & { readonly prefix: string; readonly maxBatch: number };
 
 /**
  * Creates a store on Redis 6.2 or later, or Valkey. Limiters with the same Redis, prefix and policies share counts.
@@ -107,6 +112,35 @@ const MAX_REPLICAS = 16;
  * const limiter = createLimiter({ store, policies });
  */
 export function redisStore(options: RedisStoreOptions): Store {
+  const valid = readOptions(options);
+  let store = openStore(valid);
+
+  // The connection for a `url` closes with the last limiter. A later limiter, as in the next test, gets a new one.
+  const current = () => {
+    if (store.closed) store = openStore(valid);
+    return store;
+  };
+
+  // Lets the dashboard's agent use the same Redis.
+  const link: StoreLink = {
+    prefix: valid.prefix,
+    hasHashTag: valid.hashTag !== undefined,
+    connect: () => createCommands(options),
+    listen(telemetry) {
+      store.attach(telemetry);
+      return () => store.detach(telemetry);
+    },
+  };
+
+  const shared = shareStore(store, {
+    cacheDenials: options.cacheDenials,
+    current,
+    link: store.isServerless ? undefined : link,
+  });
+  return wrapStore(shared, valid);
+}
+
+function readOptions(options: RedisStoreOptions): ValidOptions {
   validateOptions("redisStore", options, [
     "url",
     "tls",
@@ -121,83 +155,70 @@ export function redisStore(options: RedisStoreOptions): Store {
     "internal",
   ]);
   const { url, send, client, hashTag, prefix: ownPrefix = DEFAULT_KEY_PREFIX } = options;
+
   const given = (["url", "client", "send"] as const).filter((name) => options[name] !== undefined);
   if (given.length !== 1) {
     const sentence = "redisStore must be given one of url, client and send";
     throw invalid({ path: ["url"], sentence, got: given.join(" and ") || "none" });
   }
   if (send !== undefined && typeof send !== "function") {
-    throw invalid({
-      path: ["send"],
-      expected: "a function that takes a command and its arguments",
-    });
+    const expected = "a function that takes a command and its arguments";
+    throw invalid({ path: ["send"], expected });
   }
+
   validateKeyPrefix("prefix", ownPrefix);
-  const prefix = (isUpstash(client) ? "" : keyPrefixOf(Object(client))) + ownPrefix;
+  const clientPrefix = isUpstash(client) ? "" : keyPrefixOf(Object(client));
   if (hashTag !== undefined && typeof hashTag !== "function") {
-    throw optionError(
-      "hashTag",
-      "a function that takes a policy and a key, and returns a string",
-      hashTag,
-    );
+    const expected = "a function that takes a policy and a key, and returns a string";
+    throw optionError("hashTag", expected, hashTag);
   }
+
   for (const name of ["tls", "password"] as const) {
     const expected = "left out with a client: it only applies when you pass a url";
     if (url === undefined && options[name] !== undefined) throw invalid({ path: [name], expected });
   }
+
   const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
-  positiveInteger("maxBatch", maxBatch, 1_000);
+  positiveInteger("maxBatch", maxBatch, LARGEST_MAX_BATCH);
   if (replicas !== undefined) positiveInteger("replicas", replicas, MAX_REPLICAS);
-  const checked = { ...options, prefix, maxBatch };
-  let store = connect(checked);
-  // Its own connection closes with the last limiter. A later limiter, as in the next test, gets a new one.
-  const current = () => {
-    if (store.closed) store = connect(checked);
-    return store;
-  };
-  const link: StoreLink = {
-    prefix,
-    hasHashTag: hashTag !== undefined,
-    connect: () => createCommands(options),
-    listen(telemetry) {
-      store.attach(telemetry);
-      return () => store.detach(telemetry);
-    },
-  };
-  const shared = shareStore(store, {
-    cacheDenials: options.cacheDenials,
-    current,
-    link: store.isServerless ? undefined : link,
-  });
-  return wrapStore(shared, checked);
+
+  return { ...options, prefix: clientPrefix + ownPrefix, maxBatch };
 }
 
-function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
+function openStore(options: ValidOptions): RedisStore {
   const { internal, hashTag, prefix, replicas, maxBatch } = options;
   const commands = createCommands(options);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
-  const afterTick = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
+
+  // In a Cloudflare Worker, a batch must leave within the request that has filled it.
+  const scheduler = internal?.scheduler ?? (IS_WORKER ? microtaskScheduler : systemScheduler);
   const nameOf = createKeyNames(prefix, hashTag);
-  return new InRedis(replicated ?? commands, SCRIPT, {
+  // Two calls for the same key keep their order on a single connection, and on the connection to a Cluster node.
+  const keepsOrder = commands.ordered || commands.nodeOf !== undefined;
+  const proxy = { prefix, sharesTags: hashTag !== undefined, timer: systemTimer };
+
+  return new RedisStore(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
-    splitsTicks: replicas === undefined && (commands.ordered || commands.nodeOf !== undefined),
-    scheduler: replicated?.schedulerAfter(afterTick) ?? afterTick,
+    // With replicas, the second half of a tick would wait behind the WAIT of the first.
+    splitsTicks: keepsOrder && replicas === undefined,
+    scheduler: replicated?.schedulerAfter(scheduler) ?? scheduler,
     timer: systemTimer,
     clock: createSystemClock(),
-    proxy: commands.isServerless
-      ? undefined
-      : { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
+    proxy: commands.isServerless ? undefined : proxy,
     watchesData: !commands.isServerless,
     watchPauses,
   });
 }
 
+/** Adapts the application's client, or opens a connection for the `url`. */
 function createCommands(options: RedisStoreOptions): RedisCommands {
   const { url, internal, client, send } = options;
   if (send !== undefined) return sendOutsideRequests(adaptSend(send));
   if (isUpstash(client)) return sendOutsideRequests(adaptUpstash(client));
+
+  // All other ways need a lasting socket.
   if (IS_WORKER) {
     throw invalid({
       path: [client === undefined ? "url" : "client"],
@@ -206,6 +227,7 @@ function createCommands(options: RedisStoreOptions): RedisCommands {
     });
   }
   if (client !== undefined) return adaptClient(client);
+
   const connection = outsideRequest(() => new OwnConnection(url!, options, internal?.random));
   return sendOutsideRequests(connection.unref());
 }

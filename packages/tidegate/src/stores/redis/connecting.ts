@@ -1,63 +1,73 @@
-// The time in which calls wait for a connection, before their timeout begins: at the start, after the server has
-// closed a working connection, and after this process was frozen. None of these is an outage.
+// Runs the attempts to prepare a connection, one after the other, and bounds the time that calls wait for them.
+// readiness.ts decides when an attempt is needed, and what it does.
 
 import { isBug } from "../../errors.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
-import { CALL_TIMEOUT_MS } from "./connection/open-ioredis.ts";
 import { storeUnavailable } from "./faults.ts";
+import { CALL_TIMEOUT_MS, CONNECTING_MS } from "./timeouts.ts";
 
-/**
- * The longest wait. The first connection to a distant server takes about ten round trips. And a process may wake with
- * a connection that is dead, and only find that out by its first attempt.
- */
-export const CONNECTING_MS = 3 * CALL_TIMEOUT_MS;
-
-/** Opens or tests the connection. Calls `works` as soon as it does, and may then prepare more. It may be repeated. */
-type Open = (isAgain: boolean, works: () => void) => Promise<void>;
+export interface Attempt {
+  /** False only for the very first attempt of a store. */
+  readonly isRepeat: boolean;
+  /** Reports that the connection works. The attempt may go on to prepare more, but being slow no longer fails it. */
+  onConnected(): void;
+}
 
 export class Connecting {
-  /** Settles when the attempts have ended. Undefined after that, and before `begin`. */
+  /** Settles when the attempts have ended. Undefined after that, and before the first begin(). */
   pending: Promise<void> | undefined;
   hasBegun = false;
-  readonly #open: Open;
-  readonly #isCluster: boolean;
-  readonly #timer: Timer;
-  #wasInterrupted = false;
 
-  constructor(open: Open, timer: Timer, isCluster: boolean) {
-    this.#isCluster = isCluster;
-    this.#open = open;
+  readonly #prepare: (attempt: Attempt) => Promise<void>;
+  readonly #timer: Timer;
+  readonly #isCluster: boolean;
+  #needsAttempt = false;
+
+  constructor(prepare: (attempt: Attempt) => Promise<void>, timer: Timer, isCluster: boolean) {
+    this.#prepare = prepare;
     this.#timer = timer;
+    this.#isCluster = isCluster;
   }
 
-  /** Begins an attempt. If one is in flight, another follows it. */
+  /** Begins an attempt. If one is in flight, its connection may be gone already, so another follows it. */
   begin(): void {
-    this.#wasInterrupted = true;
+    this.#needsAttempt = true;
     if (this.pending !== undefined) return;
-    this.pending = this.#connect(this.hasBegun);
+
+    this.pending = this.#runAttempts({ isStart: !this.hasBegun });
+    // If no call waits for it, a failure must not become an unhandled rejection.
     this.pending.catch(() => undefined);
     this.hasBegun = true;
   }
 
-  async #connect(isAgain: boolean): Promise<void> {
+  async #runAttempts({ isStart }: { isStart: boolean }): Promise<void> {
     let failure: unknown;
-    for (let waitedMs = 0; waitedMs < CONNECTING_MS && this.#wasInterrupted; ) {
-      this.#wasInterrupted = false;
+    let waitedMs = 0;
+
+    while (this.#needsAttempt && waitedMs < CONNECTING_MS) {
+      this.#needsAttempt = false;
+
+      /** Undefined until the attempt has connected or failed. */
       let result: { readonly error: unknown } | undefined;
-      const end = (error?: unknown) => {
+      const setResult = (error?: unknown) => {
         result = { error };
       };
-      const opened = this.#open(isAgain || waitedMs > 0, end).catch(end);
+      const isRepeat = !isStart || waitedMs > 0;
+      const prepared = this.#prepare({ isRepeat, onConnected: setResult }).catch(setResult);
+
+      // An attempt gets the time of one call. Only at the start of the store does a slow one get more.
       do {
-        // Begins after the ping's own timeout, whose error has the reason.
-        await waitAtMost(CALL_TIMEOUT_MS, this.#timer, opened);
+        // This timer starts after that of the attempt's ping. So the ping fails first, and its error has the reason.
+        await waitAtMost(CALL_TIMEOUT_MS, this.#timer, prepared);
         waitedMs += CALL_TIMEOUT_MS;
-      } while (!result && !isAgain && !this.#wasInterrupted && waitedMs < CONNECTING_MS);
+      } while (!result && isStart && !this.#needsAttempt && waitedMs < CONNECTING_MS);
+
       failure = result ? result.error : new Error(`no connection within ${waitedMs} ms`);
     }
     this.pending = undefined;
+
     if (isBug(failure)) throw failure;
-    // Later failures may be those of one shard. The calls find that out themselves.
-    if (failure !== undefined && !isAgain) throw storeUnavailable(failure, this.#isCluster);
+    // After the start, a failure may concern only one shard. So the calls go ahead, and each finds out for itself.
+    if (failure !== undefined && isStart) throw storeUnavailable(failure, this.#isCluster);
   }
 }

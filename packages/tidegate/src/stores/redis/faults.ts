@@ -1,4 +1,4 @@
-// Errors for failed Redis calls, with a remedy if there is one.
+// Interprets the errors of Redis and its clients, which differ only in their text, and adds a remedy if there is one.
 
 import { TidegateError, unavailable } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
@@ -9,80 +9,124 @@ export const NO_MOCK =
 /** Creates the error for a failed call. `cluster` is true if the client supports a Cluster. */
 export function storeUnavailable(cause: unknown, cluster: boolean): TidegateError {
   if (cause instanceof TidegateError) return cause;
-  const words = describeRedisFault(cause, cluster);
-  return unavailable(`Redis gave no answer: ${words}`, words, cause);
+
+  const reason = describeRedisFault(cause, cluster);
+  return unavailable(`Redis gave no answer: ${reason}`, reason, cause);
 }
 
+/** Returns the message of an error, after a remedy if one is known: "REMEDY (MESSAGE)". */
 export function describeRedisFault(cause: unknown, cluster: boolean): string {
   const reason = messageOf(cause);
-  const remedy = findRemedy(reason, cluster);
+  const remedy = KNOWN_FAULTS.find(({ matches }) => matches(reason, cluster))?.remedy;
   return remedy === undefined ? reason : `${remedy} (${reason})`;
 }
 
-function findRemedy(reason: string, cluster: boolean): string | undefined {
-  if (!cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason)) {
-    return "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client";
-  }
-  if (/cluster support disabled|unknown command .sentinel/i.test(reason))
-    return "it is a single Redis; use a redis:// URL";
-  if (/unknown command .eval/i.test(reason))
-    return "the server runs no scripts; if it is a Sentinel, use redis+sentinel://hosts/master-name";
-  if (/\bREADONLY\b/.test(reason))
-    return "it is a replica; if this persists, use the URL of the primary";
-  if (/\bSELECT \d+ failed: (?!NOAUTH|NOPERM|LOADING)/.test(reason)) {
-    return "the server has no such database; remove the number from the url, and set a prefix instead";
-  }
-  if (reason.includes("TIME failed")) {
-    return "the server forbids TIME in scripts, but all nodes count by its clock; grant +time, or use another server";
-  }
-  if (lacksPermission(reason)) {
-    return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists the required ones";
-  }
-  if (/\bglobal (variable )?'(struct|cjson)'/.test(reason)) {
-    return "the server's Lua lacks the library struct or cjson; use Redis or Valkey, or in tests a limiter in memory";
-  }
-  if (isSlotMoving(reason)) {
-    return "the key's Cluster slot is moving (TRYAGAIN); if this persists, run `redis-cli --cluster fix`";
-  }
-  if (/\bsentinels\b.*\b(NOAUTH|WRONGPASS)\b/.test(reason)) {
-    return "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it";
-  }
-  if (reason === "The client is closed") return "the client is not connected; call its connect()";
-  if (/ replicas confirmed the write /.test(reason)) {
-    return "a replica is down or slow; see `redis-cli INFO replication`";
-  }
-  if (/certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason)) {
-    return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
-  }
-  if (isOtherProtocol(reason))
-    return "the server does not speak the Redis protocol; check the port, and whether it needs rediss://";
-  if (/^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason)) {
-    return (
-      "the server closed the connection; if it always does, it may need rediss://, or be a proxy that rejects a " +
-      "database number, a user name or replicas"
-    );
-  }
-  return undefined;
+interface KnownFault {
+  readonly matches: (reason: string, cluster: boolean) => boolean;
+  readonly remedy: string;
 }
+
+/** The first match wins, so a special case stands before a general one. */
+const KNOWN_FAULTS: readonly KnownFault[] = [
+  // The URL or the client does not fit the server.
+  {
+    matches: (reason, cluster) => !cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason),
+    remedy: "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client",
+  },
+  {
+    matches: (reason) => /cluster support disabled|unknown command .sentinel/i.test(reason),
+    remedy: "it is a single Redis; use a redis:// URL",
+  },
+  {
+    matches: (reason) => /unknown command .eval/i.test(reason),
+    remedy:
+      "the server runs no scripts; if it is a Sentinel, use redis+sentinel://hosts/master-name",
+  },
+  {
+    matches: isReadOnly,
+    remedy: "it is a replica; if this persists, use the URL of the primary",
+  },
+  {
+    matches: (reason) => /\bSELECT \d+ failed: (?!NOAUTH|NOPERM|LOADING)/.test(reason),
+    remedy:
+      "the server has no such database; remove the number from the url, and set a prefix instead",
+  },
+
+  // The server cannot run the script.
+  {
+    matches: (reason) => reason.includes("TIME failed"),
+    remedy:
+      "the server forbids TIME in scripts, but all nodes count by its clock; grant +time, or use another server",
+  },
+  {
+    matches: lacksPermission,
+    remedy:
+      "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists the required ones",
+  },
+  {
+    matches: (reason) => /\bglobal (variable )?'(struct|cjson)'/.test(reason),
+    remedy:
+      "the server's Lua lacks the library struct or cjson; use Redis or Valkey, or in tests a limiter in memory",
+  },
+  {
+    matches: isSlotMoving,
+    remedy:
+      "the key's Cluster slot is moving (TRYAGAIN); if this persists, run `redis-cli --cluster fix`",
+  },
+
+  // A server cannot be reached.
+  {
+    matches: (reason) => /\bsentinels\b.*\b(NOAUTH|WRONGPASS)\b/.test(reason),
+    remedy:
+      "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it",
+  },
+  {
+    matches: (reason) => reason === "The client is closed",
+    remedy: "the client is not connected; call its connect()",
+  },
+  {
+    matches: (reason) => reason.includes(" replicas confirmed the write "),
+    remedy: "a replica is down or slow; see `redis-cli INFO replication`",
+  },
+  {
+    matches: (reason) => /certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason),
+    remedy:
+      "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key",
+  },
+  {
+    matches: isOtherProtocol,
+    remedy:
+      "the server does not speak the Redis protocol; check the port, and whether it needs rediss://",
+  },
+  {
+    matches: (reason) => /^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason),
+    remedy:
+      "the server closed the connection; if it always does, it may need rediss://, or be a proxy that rejects a " +
+      "database number, a user name or replicas",
+  },
+];
 
 /** Redis returns NOPERM for a command, and the other texts, depending on its version, for a command in a script. */
 export function lacksPermission(reason: string): boolean {
   return /\bNOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason);
 }
 
-/** Whether ioredis could not parse an answer. The second text is that of version 5. */
+/** Whether ioredis could not parse an answer. The second text is that of its version 5. */
 export function isOtherProtocol(reason: string): boolean {
   return /Unknown RESP type|as reply type byte/.test(reason);
 }
 
-/** While a slot moves, Redis rejects a call unless all its keys exist on one node. ioredis then goes in a circle. */
+/**
+ * While a Cluster moves a slot, it rejects a call unless all its keys exist on one node. The error is TRYAGAIN, or a
+ * redirection that ioredis follows back and forth until it gives up.
+ */
 export function isSlotMoving(reason: string): boolean {
   return /\bTRYAGAIN\b|^Too many Cluster redirections.*\b(ASK|MOVED)\b/.test(reason);
 }
 
 /** Whether Redis rejected a write because it is a replica. Redis 6 reports that inside the script's error. */
-export function isReadOnly(error: Error): boolean {
-  return /\bREADONLY\b/.test(error.message);
+export function isReadOnly(reason: string): boolean {
+  return /\bREADONLY\b/.test(reason);
 }
 
 /** Whether a call has failed because another node of a Cluster has its key. */

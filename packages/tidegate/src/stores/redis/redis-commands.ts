@@ -11,8 +11,9 @@ export interface RedisCommands {
   readonly ordered: boolean;
   /** Whether there is no connection to keep, and the process may stop between two requests. */
   readonly isServerless?: boolean;
-  /** Whether other commands are sent within a script, so that no proxy divides their keys among its servers. */
+  /** Whether commands such as DEL are wrapped in a script. A proxy then does not divide their keys among servers. */
   readonly sendsOnlyScripts?: boolean;
+
   /** Returns the name of a slot's server, or "" if it is unknown. Only in a Cluster. */
   nodeOf?(slot: number): string;
   /**
@@ -23,14 +24,13 @@ export interface RedisCommands {
   /** Like `send`, but the strings of the reply are Buffers. Without it, the script does not pack its reply. */
   sendForBytes?: RedisCommands["send"] | undefined;
   /**
-   * Sets the step that ends a call which a Cluster has redirected or repeated. Such a call runs after later commands,
-   * and maybe on another node. The step can send to that node.
+   * Sets a step that follows each call which a Cluster has redirected or repeated. Such a call has run after later
+   * commands, and maybe on another node. So the WAIT behind it did not cover it, and the step sends a new one.
    */
-  afterRepeat?(
-    step: (send: (args: string[]) => Promise<unknown>, waitMs: number) => Promise<void>,
-  ): void;
+  afterRepeat?(step: AfterRepeat): void;
   /** Holds back commands until the returned function is called. Each connection then writes its own at once. */
   holdWrites?(): () => void;
+
   /** Closes the connection. Left out if the application owns the client. */
   close?(): void;
   /**
@@ -42,13 +42,22 @@ export interface RedisCommands {
   watch?(events: ConnectionEvents): () => void;
 }
 
+/** `send` reaches the node that has answered the call. `waitMs` is that of the call. */
+export type AfterRepeat = (
+  send: (args: string[]) => Promise<unknown>,
+  waitMs: number,
+) => Promise<void>;
+
 export interface ConnectionEvents {
   /** An open connection was closed, as after Redis' `timeout`. The client opens a new one. */
   lost(): void;
   onWarning(warning: Warning): void;
 }
 
-/** Changes the commands so that they belong to no request: a call has the keys of many. */
+/**
+ * Changes `commands` so that they send outside the async context of the present request. A call has the keys of many
+ * requests, so a tracer must not attribute it to one of them.
+ */
 export function sendOutsideRequests<Commands extends RedisCommands>(commands: Commands): Commands {
   for (const name of ["send", "sendForBytes"] as const) {
     const send = commands[name]?.bind(commands);

@@ -6,15 +6,14 @@ import { slotOf } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */
-const SHARE = 0.8;
-/** Longest wait in milliseconds. Probes have a second, and would block the connection for the next probe. */
-const WAIT_MS_MAX = 250;
+const REPLICAS_SHARE = 0.8;
+/** A probe has a whole second. If its WAIT took most of that, it would block the connection for the next probe. */
+const MAX_WAIT_MS = 250;
 
-const replicaMs = (waitMs: number) => Math.min(Math.ceil(waitMs * SHARE), WAIT_MS_MAX);
-
-/** A WAIT that is sent at the end of the present tick. */
-interface Wait {
-  ms: number;
+/** A WAIT command that has not been sent yet, so that more calls can join it. */
+interface PlannedWait {
+  /** The longest time that any of its calls allows. */
+  timeoutMs: number;
   readonly confirmed: Promise<void>;
 }
 
@@ -30,10 +29,10 @@ export class ReplicatedCommands implements RedisCommands {
   readonly holdWrites?: () => () => void;
   readonly whenReady?: NonNullable<RedisCommands["whenReady"]>;
   readonly watch?: NonNullable<RedisCommands["watch"]>;
+
   readonly #commands: RedisCommands;
   readonly #replicas: number;
-  /** By server. */
-  readonly #waits = new Map<string, Wait>();
+  readonly #plannedByServer = new Map<string, PlannedWait>();
   /** Settles when the last WAIT has ended; undefined if none is in flight. */
   #lastWait: Promise<void> | undefined;
 
@@ -41,24 +40,27 @@ export class ReplicatedCommands implements RedisCommands {
     this.cluster = commands.cluster;
     this.#commands = commands;
     this.#replicas = replicas;
+
+    // The store tests which optional methods exist, so this wrapper has only those that the client has.
     if (commands.nodeOf !== undefined) this.nodeOf = commands.nodeOf.bind(commands);
     if (commands.whenReady !== undefined) this.whenReady = commands.whenReady.bind(commands);
     if (commands.watch !== undefined) this.watch = commands.watch.bind(commands);
     if (commands.holdWrites !== undefined) this.holdWrites = commands.holdWrites.bind(commands);
     if (commands.close !== undefined) this.close = commands.close.bind(commands);
-    commands.afterRepeat?.((send, waitMs) => this.#confirm(send, replicaMs(waitMs)));
+
+    commands.afterRepeat?.((send, waitMs) => this.#sendWait(send, timeForReplicas(waitMs)));
   }
 
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
     const reply = this.#commands.send(key, args, waitMs);
-    const [answer] = await Promise.all([reply, this.#wait(key, waitMs)]);
+    const [answer] = await Promise.all([reply, this.#joinWait(key, waitMs)]);
     return answer;
   }
 
   /**
-   * Returns a scheduler that also waits for the last WAIT. A WAIT blocks its connection: without this, each tick would
-   * add a call and another WAIT behind it. With it, the checks meanwhile go out as one call. The nodes of a Cluster
-   * have connections of their own, and must not wait for each other.
+   * Returns a scheduler whose ticks do not end while a WAIT is in flight. A WAIT blocks its connection, so each tick
+   * would otherwise queue a call and another WAIT behind it. This way, the checks of that time go out as one call.
+   * The nodes of a Cluster have connections of their own, and must not wait for each other.
    */
   schedulerAfter(scheduler: Scheduler): Scheduler {
     if (this.cluster) return scheduler;
@@ -70,35 +72,49 @@ export class ReplicatedCommands implements RedisCommands {
     };
   }
 
-  #wait(key: string, waitMs: number): Promise<void> {
+  /** Resolves when the replicas have confirmed the calls that were sent to the server of `key` in this tick. */
+  #joinWait(key: string, waitMs: number): Promise<void> {
     const server = this.cluster ? (this.nodeOf?.(slotOf(key)) ?? "") : "";
-    const ms = replicaMs(waitMs);
-    const known = this.#waits.get(server);
-    if (known !== undefined) {
-      known.ms = Math.max(known.ms, ms);
-      return known.confirmed;
+    const timeoutMs = timeForReplicas(waitMs);
+
+    const planned = this.#plannedByServer.get(server);
+    if (planned !== undefined) {
+      planned.timeoutMs = Math.max(planned.timeoutMs, timeoutMs);
+      return planned.confirmed;
     }
-    const wait: Wait = {
-      ms,
-      // All calls of the tick are sent before the next microtask.
+
+    const wait: PlannedWait = {
+      timeoutMs,
+      // All calls of the tick are sent before the next microtask, so the WAIT comes after them.
       confirmed: Promise.resolve().then(() => {
-        this.#waits.delete(server);
-        return this.#confirm((args) => this.#commands.send(key, args, waitMs), wait.ms);
+        this.#plannedByServer.delete(server);
+        return this.#sendWait((args) => this.#commands.send(key, args, waitMs), wait.timeoutMs);
       }),
     };
-    this.#waits.set(server, wait);
-    const ended = wait.confirmed
+    this.#plannedByServer.set(server, wait);
+    this.#trackAsLastWait(wait.confirmed);
+    return wait.confirmed;
+  }
+
+  #trackAsLastWait(confirmed: Promise<void>): void {
+    const ended = confirmed
       .catch(() => undefined)
       .then(() => {
         if (this.#lastWait === ended) this.#lastWait = undefined;
       });
     this.#lastWait = ended;
-    return wait.confirmed;
   }
 
-  async #confirm(send: (args: string[]) => Promise<unknown>, ms: number): Promise<void> {
-    const count = Number((await send(["WAIT", String(this.#replicas), String(ms)])) ?? 0);
-    if (count >= this.#replicas) return;
-    throw new Error(`${count} of ${this.#replicas} replicas confirmed the write within ${ms} ms`);
+  /** Rejects unless enough replicas confirm in time. */
+  async #sendWait(send: (args: string[]) => Promise<unknown>, timeoutMs: number): Promise<void> {
+    const needed = this.#replicas;
+    const reply = await send(["WAIT", String(needed), String(timeoutMs)]);
+    const count = Number(reply ?? 0);
+    if (count >= needed) return;
+    throw new Error(`${count} of ${needed} replicas confirmed the write within ${timeoutMs} ms`);
   }
+}
+
+function timeForReplicas(callMs: number): number {
+  return Math.min(Math.ceil(callMs * REPLICAS_SHARE), MAX_WAIT_MS);
 }

@@ -1,26 +1,23 @@
-// Finds out which keys may share a script call. A Cluster rejects keys of different slots. A proxy that shards Redis
-// accepts them, but runs the script on the server of its first key, so the other keys would be counted on any server.
+// Finds out which keys may share a script call.
+// - A single Redis accepts any keys together.
+// - A Cluster rejects keys of different slots.
+// - A proxy that shards Redis accepts them, but runs the script on the server of its first key. The other keys would be
+//   counted on the wrong server. Such a proxy looks like a single Redis, so only a test can reveal it.
 
 import { createHash } from "node:crypto";
 import { messageOf } from "../../platform/message-of.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import { CALL_TIMEOUT_MS } from "./connection/open-ioredis.ts";
 import { storeUnavailable } from "./faults.ts";
 import { slotOf, tagOf } from "./protocol/key.ts";
 import type { RedisCommands } from "./redis-commands.ts";
+import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 
-/**
- * Strings for keys on all shards. A shard with a fifth of the keys has none of them in one case of a thousand. They are
- * hashes, because some hash functions send similar keys to the same server.
- */
-export const spreadTags = () =>
-  Array.from({ length: 32 }, (_, index) => createHash("sha1").update(`${index}`).digest("hex"));
-/** Time between two tests. A proxy can get more servers while the connection to it stays open. */
-export const REPEAT_US = 60_000_000;
+/** A proxy can get more servers while the connection to it stays open, so the test is repeated. */
+const TEST_INTERVAL_US = 60_000_000;
 
-/** Returns a name of the server that runs it: the first key of the first such call there. */
+/** Returns a name for the server that runs it. The first call on a server leaves its own key there as that name. */
 const NAME_SERVER = `
 local name = redis.call('MGET', KEYS[2])[1] or KEYS[1]
 redis.call('SET', KEYS[2], name, 'PX', 10000)
@@ -28,9 +25,18 @@ return name`;
 
 const SET_ALL = "for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', 10000) end";
 
+const IGNORES_TAGS: Warning = {
+  code: "TIDEGATE_REDIS_IGNORES_TAGS",
+  message:
+    "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided " +
+    'separately. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.',
+};
+
+/** Settings of the test for a proxy. */
 export interface ShardOptions {
+  /** Prefix of all Redis keys. */
   readonly prefix: string;
-  /** Whether different policy keys can have the same hash tag. */
+  /** Whether different policy keys can have the same hash tag, because the application has set `hashTag`. */
   readonly sharesTags: boolean;
   readonly timer: Timer;
 }
@@ -40,91 +46,128 @@ export class Shards {
   groupOf: ((name: string) => string | number) | undefined;
   /** Whether `groupOf` is more than a guess. */
   isKnown: boolean;
-  #testedAt = Number.NEGATIVE_INFINITY;
-  readonly #commands: RedisCommands;
-  readonly #options: ShardOptions | undefined;
-  readonly #warn: (warning: Warning) => void;
-  #test: Promise<unknown> | undefined;
 
-  /** @param options left out if there can be no proxy. */
-  constructor(commands: RedisCommands, warn: (warning: Warning) => void, options?: ShardOptions) {
+  readonly #commands: RedisCommands;
+  readonly #warn: (warning: Warning) => void;
+  /** Undefined if no test is needed. */
+  readonly #proxy: ShardOptions | undefined;
+  #testedAt: number | undefined;
+  #runningTest: Promise<unknown> | undefined;
+
+  /** @param proxy left out if there can be no proxy. */
+  constructor(commands: RedisCommands, warn: (warning: Warning) => void, proxy?: ShardOptions) {
     this.#commands = commands;
     this.#warn = warn;
-    this.#options = commands.cluster ? undefined : options;
+    this.#proxy = commands.cluster ? undefined : proxy;
     this.groupOf = commands.cluster ? slotOf : undefined;
-    this.isKnown = this.#options === undefined;
+    this.isKnown = this.#proxy === undefined;
   }
 
   /** Resolves when the groups are known. Rejects if Redis does not answer. */
   async find(): Promise<void> {
-    if (!this.isKnown) await this.#testOnce();
+    if (this.isKnown || this.#proxy === undefined) return;
+
+    await this.#joinTest(this.#proxy);
     if (!this.isKnown) throw new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
   }
 
-  /** Repeats the test in the background, once a minute. The first call only starts that time. */
-  refresh(now: number): void {
-    if (Math.abs(now - this.#testedAt) < REPEAT_US) return;
-    const isFirst = this.#testedAt === Number.NEGATIVE_INFINITY;
-    this.#testedAt = now;
-    if (isFirst || this.#options === undefined || this.groupOf !== undefined) return;
-    this.#testOnce().catch(() => undefined);
+  /** Repeats the test in the background, once a minute, until it finds shards. The first call starts that minute. */
+  refresh(nowUs: number): void {
+    const testedAt = this.#testedAt;
+    if (testedAt !== undefined && Math.abs(nowUs - testedAt) < TEST_INTERVAL_US) return;
+    this.#testedAt = nowUs;
+
+    if (testedAt === undefined || this.#proxy === undefined || this.groupOf !== undefined) return;
+    // If the test fails, the last result stays.
+    this.#joinTest(this.#proxy).catch(() => undefined);
   }
 
-  #testOnce(): Promise<unknown> {
-    this.#test ??= waitAtMost(CALL_TIMEOUT_MS, this.#options!.timer, this.#group()).finally(() => {
-      this.#test = undefined;
-    });
-    return this.#test;
+  /** Returns the running test, or starts one. It also resolves if the test takes too long. */
+  #joinTest(proxy: ShardOptions): Promise<unknown> {
+    this.#runningTest ??= waitAtMost(CALL_TIMEOUT_MS, proxy.timer, this.#test(proxy)).finally(
+      () => {
+        this.#runningTest = undefined;
+      },
+    );
+    return this.#runningTest;
   }
 
-  async #group(): Promise<void> {
-    if (!(await this.#isOneServer()) && (await this.#areApart((text) => `{${text}}`))) {
-      // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
-      const { sharesTags } = this.#options!;
-      const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
-      this.groupOf = keepsTags ? tagOf : (name) => name;
-      const message =
-        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided " +
-        'separately. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';
-      if (sharesTags && !keepsTags) this.#warn({ code: "TIDEGATE_REDIS_IGNORES_TAGS", message });
+  async #test({ prefix, sharesTags }: ShardOptions): Promise<void> {
+    const commands = this.#commands;
+    const withDifferentTags = (text: string) => `{${text}}`;
+    const withSameTag = (text: string) => `{ping}:${text}`;
+
+    const hasShards =
+      !(await isSurelyOneServer(commands, prefix)) &&
+      (await areOnSeveralServers(commands, prefix, withDifferentTags));
+
+    if (hasShards) {
+      // If the proxy ignores hash tags, each policy key is a group of its own. That is correct behind any proxy: the
+      // script for a key always runs on the same server, so the logs and records of that key stay there too.
+      const ignoresTags = await areOnSeveralServers(commands, prefix, withSameTag);
+      this.groupOf = ignoresTags ? (name) => name : tagOf;
+      if (ignoresTags && sharesTags) this.#warn(IGNORES_TAGS);
     }
     this.isKnown = true;
   }
+}
 
-  /**
-   * Recognises the usual case with two commands: a script writes keys on one server, and DEL, which a proxy divides
-   * among its servers, finds them all. Returns false if in doubt, as while a shard is down.
-   */
-  async #isOneServer(): Promise<boolean> {
-    if (this.#commands.sendsOnlyScripts) return false;
-    const id = createSystemId();
-    const keys = spreadTags().map((tag) => `${this.#options!.prefix}:{${tag}}:${id}`);
-    const send = (...head: string[]) =>
-      this.#commands.send(keys[0]!, [...head, ...keys], CALL_TIMEOUT_MS).catch((error) => error);
-    const written = send("EVAL", SET_ALL, `${keys.length}`);
-    if (!this.#commands.ordered) await written;
-    const deleted = await send("DEL");
-    if (messageOf(deleted).startsWith("no connection")) throw storeUnavailable(deleted, false);
-    return Number(deleted) === keys.length;
+/**
+ * Returns hash tags that reach all shards: a shard with a fifth of the keys gets none of them in one case of a
+ * thousand. They are hashes themselves, because some proxies send similar keys to the same server.
+ */
+export function spreadTags(): string[] {
+  return Array.from({ length: 32 }, (_, index) =>
+    createHash("sha1").update(`${index}`).digest("hex"),
+  );
+}
+
+/**
+ * Recognises the usual case with only two commands. A script writes many keys, all on the one server that runs it. A
+ * proxy would divide the following DEL among its servers, which would then miss some keys. Returns false if in doubt,
+ * as while a shard is down.
+ */
+async function isSurelyOneServer(commands: RedisCommands, prefix: string): Promise<boolean> {
+  if (commands.sendsOnlyScripts) return false;
+
+  const id = createSystemId();
+  const keys = spreadTags().map((tag) => `${prefix}:{${tag}}:${id}`);
+  /** Resolves with the reply, or with the error. */
+  const sendWithKeys = (...head: string[]) =>
+    commands.send(keys[0]!, [...head, ...keys], CALL_TIMEOUT_MS).catch((error) => error);
+
+  const written = sendWithKeys("EVAL", SET_ALL, `${keys.length}`);
+  if (!commands.ordered) await written;
+  const deleted = await sendWithKeys("DEL");
+
+  if (messageOf(deleted).startsWith("no connection")) throw storeUnavailable(deleted, false);
+  return Number(deleted) === keys.length;
+}
+
+/** Runs a script for each of many keys, which `keyFor` forms, and returns whether different servers have answered. */
+async function areOnSeveralServers(
+  commands: RedisCommands,
+  prefix: string,
+  keyFor: (text: string) => string,
+): Promise<boolean> {
+  const calls = spreadTags().map((text) => {
+    const key = `${prefix}:${keyFor(text)}`;
+    const args = ["EVAL", NAME_SERVER, "2", key, `${prefix}:{ping}:server`];
+    return commands.send(key, args, CALL_TIMEOUT_MS);
+  });
+
+  const servers = new Set<string>();
+  const errors: unknown[] = [];
+  for (const result of await Promise.allSettled(calls)) {
+    if (result.status === "fulfilled") servers.add(String(result.value));
+    else errors.push(result.reason);
   }
 
-  /** Whether scripts with such first keys run on different servers. */
-  async #areApart(nameOf: (text: string) => string): Promise<boolean> {
-    const { prefix } = this.#options!;
-    const calls = spreadTags().map((tag) => {
-      const key = `${prefix}:${nameOf(tag)}`;
-      const args = ["EVAL", NAME_SERVER, "2", key, `${prefix}:{ping}:server`];
-      return this.#commands.send(key, args, CALL_TIMEOUT_MS);
-    });
-    const names = new Set<string>();
-    const errors: unknown[] = [];
-    for (const result of await Promise.allSettled(calls))
-      if (result.status === "fulfilled") names.add(String(result.value));
-      else errors.push(result.reason);
-    // CROSSSLOT comes through a proxy in front of a Cluster.
-    if (names.size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
-      return true;
-    if (errors.length > 0) throw storeUnavailable(errors[0], this.#commands.cluster);
-    return false;
-  }
+  // A proxy in front of a Cluster passes on the Cluster's error for keys of different slots.
+  const isCluster = errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error)));
+  if (servers.size > 1 || isCluster) return true;
+
+  // A shard that is down must not make the other one look like the only server.
+  if (errors.length > 0) throw storeUnavailable(errors[0], commands.cluster);
+  return false;
 }

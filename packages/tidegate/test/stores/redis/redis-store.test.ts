@@ -6,7 +6,7 @@ import { test } from "vitest";
 import { OVERLOADED } from "../../../src/errors.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { createKeyNames, type HashTag } from "../../../src/stores/redis/protocol/key.ts";
-import { InRedis } from "../../../src/stores/redis/redis-store.ts";
+import { RedisStore } from "../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 
@@ -27,7 +27,7 @@ function createHung({
   const ticks: (() => void)[] = [];
   const calls: ((error: Error) => void)[] = [];
   const send = () => new Promise<never>((_resolve, reject) => calls.push(reject));
-  const store = new InRedis({ cluster, ordered: true, send }, NO_SCRIPT, {
+  const store = new RedisStore({ cluster, ordered: true, send }, NO_SCRIPT, {
     ...OPTIONS,
     nameOf: createKeyNames("tidegate", hashTag),
     maxBatch: 128,
@@ -207,7 +207,7 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
 test("a check that fills its call gets the answer of a client that answers at once", async () => {
   const send = async () => [0, 1];
   const options = { ...OPTIONS, maxBatch: 1, scheduler: { afterTick() {} } };
-  const store = new InRedis({ cluster: false, ordered: true, send }, NO_SCRIPT, options);
+  const store = new RedisStore({ cluster: false, ordered: true, send }, NO_SCRIPT, options);
   await store.connecting();
   const check = store.check({ policy: bucket, key: "k", cost: 1 });
   await settled();

@@ -5,7 +5,7 @@ import { fixedWindow } from "tidegate";
 import { test } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { createKeyNames } from "../../../src/stores/redis/protocol/key.ts";
-import { InRedis } from "../../../src/stores/redis/redis-store.ts";
+import { RedisStore } from "../../../src/stores/redis/redis-store.ts";
 import { SCRIPT } from "../../../src/stores/redis/script.ts";
 import { Shards } from "../../../src/stores/redis/shards.ts";
 import { settled } from "../../support/manual-timer.ts";
@@ -28,7 +28,7 @@ test("trap 35: a proxy that gets a second server is noticed after a minute", asy
     if (name === "EVALSHA") return [nowUs, 1, 1];
     return servers > 1 && isEven(key) ? "second" : "first";
   };
-  const store = new InRedis({ cluster: false, ordered: true, send }, SCRIPT, {
+  const store = new RedisStore({ cluster: false, ordered: true, send }, SCRIPT, {
     prefix: "p",
     nameOf: createKeyNames("p", undefined),
     maxBatch: 1,

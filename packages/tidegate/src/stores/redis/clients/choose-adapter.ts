@@ -31,9 +31,13 @@ const adapters = new WeakMap<RedisClient, RedisCommands>();
  * @throws TidegateError INVALID_OPTION if the client is not supported.
  */
 export function adaptClient(client: RedisClient): RedisCommands {
-  const commands = adapters.get(client) ?? {
+  const known = adapters.get(client);
+  if (known !== undefined) return known;
+
+  const findWarnings = () => ("call" in client ? findIoredisRisks(client) : []);
+  const commands = {
     ...sendOutsideRequests(chooseAdapter(client)),
-    ...followConnection(client, () => ("call" in client ? findIoredisRisks(client) : [])),
+    ...followConnection(client, findWarnings),
   };
   adapters.set(client, commands);
   return commands;
@@ -43,16 +47,24 @@ function chooseAdapter(client: RedisClient): RedisCommands {
   const has = (method: string) => typeof Object(client)[method] === "function";
   if (has("evalsha") && has("call")) return adaptIoredis(client as IoredisLike);
   if (has("evalSha") && has("sendCommand")) return adaptNodeRedis(client as NodeRedisClient);
-  const expected = "an ioredis, redis or @upstash/redis client";
+
   // Only an imitation of ioredis has this method without call().
-  const remedy = has("defineCommand") ? NO_MOCK : "for any other client, pass send instead";
-  throw invalid({ path: ["client"], expected, got: describeKind(client), remedy });
+  const isMock = has("defineCommand");
+  throw invalid({
+    path: ["client"],
+    expected: "an ioredis, redis or @upstash/redis client",
+    got: describeKind(client),
+    remedy: isMock ? NO_MOCK : "for any other client, pass send instead",
+  });
 }
 
 /** Returns the option `keyPrefix` of a client, unless the client adds it to the store's commands itself. */
 export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknown }): string {
+  // The store builds the commands for ioredis itself, so they bypass the client's prefix.
+  if (findCommandClass(client)) return String(client.options?.keyPrefix ?? "");
+
   // The pools, Clusters and Sentinels of redis 6 hide their options, but all its clients have this private field.
-  return String((findCommandClass(client) ? client.options?.keyPrefix : client._keyPrefix) ?? "");
+  return String(client._keyPrefix ?? "");
 }
 
 /** Describes a value by its type alone: its content may be a password. */

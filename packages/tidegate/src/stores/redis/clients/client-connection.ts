@@ -22,7 +22,10 @@ const PING_AGAIN_MS = 25;
 /** The pings end before the store's timeout does, so that their error can give the reason. */
 const MAX_PING_RETRIES = 30;
 
-/** @param findWarnings is called for each store that begins to watch. */
+/**
+ * Returns the methods of RedisCommands that concern the connection.
+ * @param findWarnings is called for each store that begins to watch.
+ */
 export function followConnection(
   client: ConnectionState,
   findWarnings: () => Warning[],
@@ -38,16 +41,25 @@ export function followConnection(
     attempt?.resolve();
     attempt = undefined;
   });
+
   // A client emits this event both after a lost connection and after a failed attempt.
   client.on?.("reconnecting", (delayMs) => {
-    const message = "the application's client has no connection; its error event has the reason";
-    const isSoon = typeof delayMs !== "number" || delayMs <= MAX_RECONNECT_DELAY_MS;
-    if (!wasReady) {
-      attempt?.reject(new Error(message));
-      attempt = undefined;
-    } else if (isSoon) for (const { lost } of watchers) lost();
+    if (wasReady) reportLoss(delayMs);
+    else failAttempt();
     wasReady = false;
   });
+
+  function reportLoss(delayMs: unknown): void {
+    const reconnectsSoon = typeof delayMs !== "number" || delayMs <= MAX_RECONNECT_DELAY_MS;
+    if (!reconnectsSoon) return;
+    for (const { lost } of watchers) lost();
+  }
+
+  function failAttempt(): void {
+    const message = "the application's client has no connection; its error event has the reason";
+    attempt?.reject(new Error(message));
+    attempt = undefined;
+  }
 
   async function pingUntilReady(
     ping: () => Promise<void>,
@@ -59,6 +71,7 @@ export function followConnection(
       } catch (error) {
         if (isReady() || retries === MAX_PING_RETRIES) throw error;
       }
+
       await waitAtMost(PING_AGAIN_MS, systemTimer, connected);
       if (isReady()) return;
     }

@@ -5,7 +5,7 @@ import type { Warning } from "../../../ports/telemetry.ts";
 import { slotOf } from "../protocol/key.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 import type { ConnectionState } from "./client-connection.ts";
-import { rejectLostCalls, sendWithAsking, showsQueues } from "./ioredis-repeats.ts";
+import { exposesQueues, rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";
 import { expireInIoredis } from "./offline-queues.ts";
 
 /** A client of ioredis 4 or later: `Redis`, or `Cluster`, which has `isCluster`. */
@@ -40,6 +40,7 @@ const MAY_REPEAT = {
 export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
   const sending = { ...sendThrough(ioredis), holdWrites: () => corkAll(ioredis) };
   rejectLostCalls(ioredis as never);
+
   if (ioredis.isCluster !== true) return { ...sending, cluster: false, ordered: true };
   const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
   return { ...sending, cluster: true, ordered: false, nodeOf };
@@ -47,11 +48,15 @@ export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
 
 /** Returns the ways in which a client can lose counts, or charge twice. */
 export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
+  const risks: Warning[] = [];
+
   const { sentinels, failoverDetector } = Object(ioredis.options);
-  const risks = sentinels && !failoverDetector ? [MISSES_FAILOVERS] : [];
-  return findCommandClass(ioredis) && showsQueues(ioredis as never)
-    ? risks
-    : [...risks, MAY_REPEAT];
+  if (sentinels && !failoverDetector) risks.push(MISSES_FAILOVERS);
+
+  const canGuardCommands = findCommandClass(ioredis) && exposesQueues(ioredis as never);
+  if (!canGuardCommands) risks.push(MAY_REPEAT);
+
+  return risks;
 }
 
 /**
@@ -59,34 +64,39 @@ export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
  * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
  */
 function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
-  const Class = findCommandClass(ioredis);
-  // A wrapper offers only call(). The name is in lower case, or older versions would not add their `keyPrefix`.
-  if (Class === undefined)
+  const CommandClass = findCommandClass(ioredis);
+  if (CommandClass === undefined) {
+    // A wrapper offers only call(). The name is in lower case, or older versions would not add their `keyPrefix`.
     return { send: (_key, [name, ...args]) => ioredis.call(name!.toLowerCase(), ...args) };
-  const hasLateAsking = ioredis.options?.redisOptions?.enableAutoPipelining === true;
-  const sendFor =
-    (replyEncoding: "utf8" | null) => (key: string, args: string[], waitMs: number) => {
-      const command = createCommand(Class, args, replyEncoding);
+  }
+
+  const nodesUsePipelines = ioredis.options?.redisOptions?.enableAutoPipelining === true;
+  const createSend = (replyEncoding: "utf8" | null): RedisCommands["send"] => {
+    return (key, args, waitMs) => {
+      const command = createCommand(CommandClass, args, replyEncoding);
       // ioredis 5 finds no key in a command in upper case, and would ask any node.
       if (ioredis.isCluster) command.getSlot = () => slotOf(key);
       expireInIoredis(ioredis as never, command, waitMs);
-      if (hasLateAsking) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
+
+      if (nodesUsePipelines) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
       return ioredis.sendCommand!(command as never) as Promise<unknown>;
     };
-  return { send: sendFor("utf8"), sendForBytes: sendFor(null) };
+  };
+  return { send: createSend("utf8"), sendForBytes: createSend(null) };
 }
 
 /**
- * Creates a command of ioredis. With a name in lower case, and no arguments for the constructor to flatten, a lone
- * check takes an eighth less of Node's time.
+ * Creates a command of ioredis. For speed, EVALSHA gets its name in lower case, and the arguments bypass the
+ * constructor, which would flatten them. That saves an eighth of Node's time for a lone check.
+ * @param replyEncoding null for Buffers.
  */
 export function createCommand<Call extends Command>(
-  Class: new (...args: ConstructorParameters<typeof Command>) => Call,
+  CommandClass: new (...args: ConstructorParameters<typeof Command>) => Call,
   args: string[],
   replyEncoding: "utf8" | null,
 ): Call {
   const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
-  const command = new Class(name, undefined, { replyEncoding });
+  const command = new CommandClass(name, undefined, { replyEncoding });
   command.args = args.slice(1);
   return command;
 }
@@ -94,6 +104,7 @@ export function createCommand<Call extends Command>(
 /** Returns the class `Command` of a client's version of ioredis; undefined for a wrapper with fewer methods. */
 export function findCommandClass(ioredis: Partial<IoredisLike>): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
+
   // We cannot import the class, because the application has its own version of ioredis. So we let the client create a
   // PING for a stand-in, which returns the class of that command instead of sending it.
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
@@ -101,16 +112,21 @@ export function findCommandClass(ioredis: Partial<IoredisLike>): typeof Command 
   return ping?.string?.call(receiver) as typeof Command | undefined;
 }
 
-/** The socket of a client, or the clients of a Cluster. */
-interface Links {
+/** A client with its socket, or a Cluster with a client for each node. */
+interface SocketOwner {
   readonly stream?: { cork(): void; uncork(): void };
-  nodes?(role: "master"): readonly Links[];
+  nodes?(role: "master"): readonly SocketOwner[];
 }
 
-/** See RedisCommands.holdWrites(). Without it, ioredis makes a system call for each command. */
+/**
+ * Buffers the writes of all sockets of a client, until the returned function is called. Without that, ioredis makes a
+ * system call for each command.
+ */
 export function corkAll(ioredis: object): () => void {
-  const links = (ioredis as Links).nodes?.("master") ?? [ioredis as Links];
-  const streams = links.map(({ stream }) => stream);
+  const owner = ioredis as SocketOwner;
+  const clients = owner.nodes?.("master") ?? [owner];
+  const streams = clients.map(({ stream }) => stream);
+
   for (const stream of streams) stream?.cork();
   return () => {
     for (const stream of streams) stream?.uncork();

@@ -3,56 +3,71 @@
 import type { Cluster, Command, Redis } from "ioredis";
 import { SCRIPT } from "../script.ts";
 
+/** A single client or a Cluster. Any member may be missing, because the application may pass a wrapper. */
+type AnyClient = Partial<Redis> & Pick<Partial<Cluster>, "nodes">;
+
 /**
- * Rejects the script calls that have no answer when a connection closes. Redis may have executed them, and ioredis
- * would repeat them. A guard on each command instead cost a Cluster 6 % of its checks.
- * The store's WAIT is rejected too: it confirms only the writes of its own connection.
+ * Rejects the store's calls that have no answer when a connection closes. ioredis would send them again, although Redis
+ * may have executed them. (Guarding each command instead cost a Cluster 6 % of its checks.)
  */
-export function rejectLostCalls(client: Partial<Redis> & Pick<Partial<Cluster>, "nodes">): void {
+export function rejectLostCalls(client: AnyClient): void {
   if (client.isCluster) {
     for (const node of client.nodes?.("all") ?? []) rejectLostCalls(node);
     client.on?.("+node", rejectLostCalls);
     return;
   }
-  // Before the listener of ioredis, which passes the commands on.
+
+  // Our listener must run before that of ioredis, which moves the unanswered commands to the next connection.
   const watch = () => client.stream?.prependOnceListener("close", () => rejectUnanswered(client));
   watch();
   client.on?.("connect", watch);
 }
 
+/** Takes the store's commands out of the queue. It rotates the queue once, so the application's keep their order. */
+function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
+  if (!commandQueue) return;
+
+  for (let left = commandQueue.length; left > 0; left -= 1) {
+    const item = commandQueue.shift()!;
+    const { name, args } = item.command;
+
+    // A WAIT must not be repeated either: it confirms only the writes of its own connection.
+    const isOurs = args[0] === SCRIPT.sha || args[0] === SCRIPT.text || name === "WAIT";
+    if (isOurs) item.command.reject(new Error("the connection was closed during the call"));
+    else commandQueue.push(item);
+  }
+}
+
 /** Whether a client has the private members that this file and offline-queues.ts need. */
-export function showsQueues(client: Partial<Redis> & Pick<Partial<Cluster>, "nodes">): boolean {
+export function exposesQueues(client: AnyClient): boolean {
   if (client.isCluster) {
     const hasPool = typeof Reflect.get(client, "connectionPool")?.getInstanceByKey === "function";
-    return hasPool && (client.nodes?.("all").every(showsQueues) ?? false);
+    return hasPool && (client.nodes?.("all").every(exposesQueues) ?? false);
   }
+
   const hasStream = client.status !== "ready" || client.stream !== undefined;
   return hasStream && typeof client.commandQueue?.shift === "function";
 }
 
-function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
-  for (let left = commandQueue?.length ?? 0; left > 0; left -= 1) {
-    const item = commandQueue!.shift()!;
-    const { name, args } = item.command;
-    if (args[0] === SCRIPT.sha || args[0] === SCRIPT.text || name === "WAIT")
-      item.command.reject(new Error("the connection was closed during the call"));
-    else commandQueue!.push(item);
-  }
-}
-
-/** Sends a command. If its slot moves, the ASKING of ioredis comes too late: it waits in an automatic pipeline. */
+/**
+ * Sends a command through a Cluster whose nodes use automatic pipelines. While a slot moves, Redis redirects a call
+ * with ASK, and the new node accepts it only after an ASKING. That of ioredis waits in a pipeline and comes too late,
+ * so this function sends one first.
+ */
 export function sendWithAsking(cluster: Cluster, command: Command): unknown {
   const reply = cluster.sendCommand(command);
-  // The Cluster has replaced `reject`, to follow redirections.
-  const { reject, constructor: Asking } = command;
+
+  // sendCommand() has replaced `reject` by a function that follows redirections.
+  const followOrReject = command.reject;
+  const CommandClass = command.constructor as typeof Command;
   command.reject = (error) => {
     if (error.message.startsWith("ASK ")) {
-      const address = error.message.split(" ")[2];
+      const [_ask, _slot, address] = error.message.split(" ");
       // biome-ignore lint/complexity/useLiteralKeys: ioredis finds the node with these two private members.
       const node = cluster["connectionPool"]?.findOrCreate(cluster["natMapper"](address));
-      node?.sendCommand(new (Asking as typeof Command)("asking")).catch(() => undefined);
+      node?.sendCommand(new CommandClass("asking")).catch(() => undefined);
     }
-    reject.call(command, error);
+    followOrReject.call(command, error);
   };
   return reply;
 }

@@ -38,41 +38,65 @@ export type NodeRedisClient = NodeRedisLike | NodeRedisClusterLike | NodeRedisSe
 
 /** The three kinds of clients differ in the arguments of sendCommand(). */
 export function adaptNodeRedis(client: NodeRedisClient): RedisCommands {
-  if ("getMasterNode" in client) {
-    const send: RedisCommands["send"] = (_key, args, waitMs) =>
-      expireInNodeRedis(undefined, waitMs, (options) => client.sendCommand(false, args, options));
-    return { cluster: false, ordered: false, send };
-  }
-  if ("slots" in client) {
-    return {
-      cluster: true,
-      ordered: false,
-      send: (key, args, waitMs) =>
-        expireInNodeRedis(client.slots[slotOf(key)]?.master?.client, waitMs, (options) =>
-          client.sendCommand(key, false, args, options),
-        ),
-      nodeOf: (slot) => client.slots[slot]?.master?.address ?? "",
-    };
-  }
-  const sender = withPromises(client);
-  // A pool sends each command on any of its connections.
-  const ordered = !("execute" in client);
-  const send: RedisCommands["send"] = (_key, args, waitMs) =>
-    expireInNodeRedis(client, waitMs, (options) => sender.sendCommand(args, options));
-  return { cluster: false, ordered, send };
+  if ("getMasterNode" in client) return adaptSentinel(client);
+  if ("slots" in client) return adaptCluster(client);
+  return adaptClientOrPool(client);
 }
 
-/** In its legacy mode, a client of redis takes callbacks, and returns nothing. */
+/** The argument `isReadonly` of sendCommand(). With false, the command goes to the primary. */
+const IS_READONLY = false;
+
+function adaptSentinel(client: NodeRedisSentinelLike): RedisCommands {
+  return {
+    cluster: false,
+    ordered: false,
+    send: (_key, args, waitMs) =>
+      expireInNodeRedis(undefined, waitMs, (options) =>
+        client.sendCommand(IS_READONLY, args, options),
+      ),
+  };
+}
+
+function adaptCluster(client: NodeRedisClusterLike): RedisCommands {
+  return {
+    cluster: true,
+    ordered: false,
+    send(key, args, waitMs) {
+      const connection = client.slots[slotOf(key)]?.master?.client;
+      return expireInNodeRedis(connection, waitMs, (options) =>
+        client.sendCommand(key, IS_READONLY, args, options),
+      );
+    },
+    nodeOf: (slot) => client.slots[slot]?.master?.address ?? "",
+  };
+}
+
+function adaptClientOrPool(client: NodeRedisLike): RedisCommands {
+  const sender = withPromises(client);
+  const isPool = "execute" in client;
+  return {
+    cluster: false,
+    // A pool sends each command on any of its connections.
+    ordered: !isPool,
+    send: (_key, args, waitMs) =>
+      expireInNodeRedis(client, waitMs, (options) => sender.sendCommand(args, options)),
+  };
+}
+
+/**
+ * In its legacy mode, a client takes callbacks instead of returning promises. Version 4 then has its usual methods
+ * under `v4`. The legacy wrapper of later versions has no such member, so it is rejected.
+ */
 function withPromises(
   client: NodeRedisLike & { options?: { legacyMode?: boolean }; v4?: NodeRedisLike },
 ): NodeRedisLike {
   if (client.options?.legacyMode) return client.v4!;
   if (client.constructor?.name !== "RedisLegacyClient") return client;
-  const remedy = "pass the client on which you have called legacy()";
+
   throw invalid({
     path: ["client"],
     wrong: "must return promises",
     got: "an object of class RedisLegacyClient",
-    remedy,
+    remedy: "pass the client on which you have called legacy()",
   });
 }

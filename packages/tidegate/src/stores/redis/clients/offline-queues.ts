@@ -4,63 +4,85 @@
 import type { Cluster, Command, Redis } from "ioredis";
 import { afterSteps } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
-import { NOTHING } from "../connection/abandonable-command.ts";
+import { NO_OP_COMMAND } from "../connection/abandonable-command.ts";
 
-const expired = (waitMs: number) =>
-  new Error(`the application's client had no connection for ${waitMs} ms`);
-
-/** Call it before ioredis gets a command. One that can be written at once needs no guard, which would slow it down. */
+/** Makes a command expire after `waitMs` in the offline queue. Call it before ioredis gets the command. */
 export function expireInIoredis(client: Redis | Cluster, command: Command, waitMs: number): void {
-  const link = client.isCluster ? linkOf(client as Cluster, command) : (client as Redis);
-  if (client.status === "ready" && link?.status === "ready" && link.stream?.writable) return;
+  // A command that is written at once needs no timer, which would slow it down.
+  const node = client.isCluster ? findNode(client as Cluster, command) : (client as Redis);
+  const isWrittenAtOnce =
+    client.status === "ready" && node?.status === "ready" && node.stream?.writable;
+  if (isWrittenAtOnce) return;
+
   const cancel = afterSteps(systemTimer, waitMs, () => {
-    // An earlier rejection would let the probes of a long outage fill the queue.
+    // The command is rejected only when ioredis tries to write it. If it were rejected now, the next probe would follow
+    // it into the queue, and a long outage would fill that with probes.
     command.toWritable = () => {
-      command.reject(expired(waitMs));
-      return NOTHING;
+      command.reject(expiredError(waitMs));
+      return NO_OP_COMMAND;
     };
   });
   command.promise.then(cancel, cancel);
 }
 
-function linkOf(cluster: Cluster, command: Command): Redis | undefined {
+function findNode(cluster: Cluster, command: Command): Redis | undefined {
   // biome-ignore lint/complexity/useLiteralKeys: the public nodes() would create a list for each command.
   return cluster["connectionPool"]?.getInstanceByKey?.(cluster.slots[command.getSlot()!]?.[0]);
 }
 
 /**
- * Sends a command through the client `redis`, with options that remove it from the queue after `waitMs`.
- * @param link its connection, if that is known.
+ * Sends a command through a client of the package `redis`, with options that remove it from the queue after `waitMs`.
+ * @param connection the connection that will carry it, if that is known.
  */
 export function expireInNodeRedis(
-  link: { readonly isReady?: boolean } | undefined,
+  connection: { readonly isReady?: boolean } | undefined,
   waitMs: number,
   send: (options?: never) => Promise<unknown>,
 ): Promise<unknown> {
-  if (link?.isReady) return send();
+  if (connection?.isReady) return send();
+
+  // Version 4 reads the option `signal`, and later versions read `abortSignal`.
   const timeout = new AbortController();
-  const abortSignal = timeout.signal;
-  let abortInVersion4: (() => void) | undefined;
-  const signal = {
-    get aborted() {
-      return abortSignal.aborted;
-    },
-    addEventListener(_event: string, listener: () => void) {
-      abortInVersion4 = listener;
-    },
-    removeEventListener() {},
-  };
+  const version4 = imitateSignal(timeout.signal);
+  const options = { abortSignal: timeout.signal, signal: version4.signal };
   const cancel = afterSteps(systemTimer, waitMs, () => {
     timeout.abort();
-    try {
-      abortInVersion4?.();
-    } catch {
-      // Version 4 throws if it has sent the command. With a real signal, that would end the process.
-    }
+    version4.notify();
   });
-  return send({ abortSignal, signal } as never)
+
+  return send(options as never)
     .catch((error) => {
-      throw error?.message === "The command was aborted" ? expired(waitMs) : error;
+      throw error?.message === "The command was aborted" ? expiredError(waitMs) : error;
     })
     .finally(cancel);
+}
+
+/**
+ * The abort listener of version 4 throws if the command has been sent already. With a real signal, that error would end
+ * the process. So it gets an imitation, whose listener `notify` calls.
+ */
+function imitateSignal(realSignal: AbortSignal) {
+  let onAbort: (() => void) | undefined;
+  return {
+    signal: {
+      get aborted() {
+        return realSignal.aborted;
+      },
+      addEventListener(_event: string, listener: () => void) {
+        onAbort = listener;
+      },
+      removeEventListener() {},
+    },
+    notify() {
+      try {
+        onAbort?.();
+      } catch {
+        // The command has left the queue, so there is nothing to remove.
+      }
+    },
+  };
+}
+
+function expiredError(waitMs: number): Error {
+  return new Error(`the application's client had no connection for ${waitMs} ms`);
 }

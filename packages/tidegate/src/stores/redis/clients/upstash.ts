@@ -3,8 +3,8 @@
 import { messageOf } from "../../../platform/message-of.ts";
 import { afterSteps } from "../../../ports/timer.ts";
 import { systemTimer } from "../../../runtime/system.ts";
-import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";
 import type { RedisCommands } from "../redis-commands.ts";
+import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 
 /** A client of @upstash/redis. */
 export interface UpstashLike {
@@ -22,7 +22,7 @@ interface UpstashRequester {
   }): Promise<{ result?: unknown; error?: string }>;
 }
 
-/** The end of the client's errors. It has the keys of callers, and maybe a whole script. */
+/** The end of the client's errors. It is cut off, because it has the keys of callers, and maybe a whole script. */
 const QUOTED_COMMAND = /, command was: .*/s;
 
 export function isUpstash(client: unknown): client is UpstashLike {
@@ -33,19 +33,23 @@ export function adaptUpstash(client: UpstashLike): RedisCommands {
   const requester = (client as { client?: UpstashRequester }).client!;
   // By default, the client repeats a request whose reply was lost, which would charge it again. The application's own
   // commands keep their retries.
-  const once: UpstashRequester = Object.create(requester, { retry: { value: { attempts: 0 } } });
+  const withoutRetries: UpstashRequester = Object.create(requester, {
+    retry: { value: { attempts: 0 } },
+  });
+
   return {
     cluster: false,
     ordered: false,
     isServerless: true,
     async send(_key, body) {
       const timeout = new AbortController();
-      // The request leaves only after this tick, however long that is.
+      // The request leaves only after this tick. A timeout in steps does not expire just because the tick is long.
       const cancel = afterSteps(systemTimer, CALL_TIMEOUT_MS, () => {
         timeout.abort(new Error(`no answer within ${CALL_TIMEOUT_MS} ms`));
       });
+
       try {
-        const { result, error } = await once.request({ body, signal: timeout.signal });
+        const { result, error } = await withoutRetries.request({ body, signal: timeout.signal });
         // The client returns the result null for an aborted request.
         timeout.signal.throwIfAborted();
         if (error !== undefined) throw new Error(error);

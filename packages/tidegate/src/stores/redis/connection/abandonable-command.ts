@@ -5,29 +5,30 @@ import type { Socket } from "node:net";
 import type { Command } from "ioredis";
 import { loadIoredis } from "./open-ioredis.ts";
 
-/** A command that can be abandoned. */
-export interface OwnCall extends Command {
-  /** Number of times that it was written, and the connection of the last time. */
+export interface AbandonableCommand extends Command {
+  /** How often it was written to a socket. That is more than once if a Cluster has redirected it. */
   writes: number;
+  /** The socket to which it was last written. */
   lastStream: Socket | undefined;
   /** Rejects the command, and prevents it from being written from now on. */
   abandon(error: Error): void;
 }
 
 /** Sent in place of an abandoned command, because ioredis expects one reply for each. */
-export const NOTHING = "*1\r\n$4\r\nPING\r\n";
+export const NO_OP_COMMAND = "*1\r\n$4\r\nPING\r\n";
 
-/** Creates the class of such commands from ioredis' `Command`. */
-export function createOwnCallClass(): new (
+/** The class extends `Command` of ioredis, so it can be created only once that optional package is loaded. */
+export function createAbandonableCommandClass(): new (
   ...args: ConstructorParameters<typeof Command>
-) => OwnCall {
+) => AbandonableCommand {
   return class extends loadIoredis().Command {
     writes = 0;
     lastStream: Socket | undefined;
     #abandoned = false;
 
+    /** ioredis calls this each time it writes the command. */
     override toWritable(stream: Socket): string | Buffer {
-      if (this.#abandoned) return NOTHING;
+      if (this.#abandoned) return NO_OP_COMMAND;
 
       this.writes += 1;
       this.lastStream = stream;

@@ -1,4 +1,5 @@
-// Opens the sockets of Tidegate's own connections. ioredis sends no name in a TLS handshake, and keeps one password.
+// Opens the sockets of Tidegate's own connections. They replace the connectors of ioredis, which lack two features:
+// sending the server's name in the TLS handshake, and reading the password anew for each connection.
 
 import { connect, isIP, type NetConnectOpts } from "node:net";
 import { type ConnectionOptions, checkServerIdentity, connect as connectTls } from "node:tls";
@@ -10,6 +11,7 @@ import { RotatingPassword } from "./rotating-password.ts";
 
 type Connector = new (options: unknown) => Ioredis.AbstractConnector;
 
+/** Everything that is needed to connect and to log in. */
 export interface Login {
   readonly address: RedisUrl;
   /** Used if the URL asks for TLS. */
@@ -22,15 +24,21 @@ export interface LoginOptions {
   readonly password?: (() => string | Promise<string>) | undefined;
 }
 
-/** @throws TidegateError INVALID_OPTION; its message never shows a password. */
+/**
+ * Validates the URL and the options of a connection.
+ * @throws TidegateError INVALID_OPTION; its message never shows a password.
+ */
 export function readLogin(url: string, { tls, password }: LoginOptions): Login {
   const address = parseRedisUrl(url);
+
   if (password !== undefined && typeof password !== "function") {
     const remedy = "put a fixed password into the url";
     throw invalid({ path: ["password"], expected: "a function that returns the password", remedy });
   }
-  if (password !== undefined && address.password)
+  if (password !== undefined && address.password) {
     throw invalid({ path: ["password"], expected: "left out if the url has a password" });
+  }
+
   return {
     address,
     tls: readTls(tls, address),
@@ -43,13 +51,17 @@ export function readLogin(url: string, { tls, password }: LoginOptions): Login {
  * that a Cluster or a Sentinel announces by its address gets the name of the URL. Its certificate may have either.
  */
 export function tlsFor(host: string, { address, tls }: Login): ConnectionOptions {
-  const servername = [host, ...address.nodes.map((node) => node.host)].find((name) => !isIP(name));
+  const candidates = [host, ...address.nodes.map((node) => node.host)];
+  const servername = candidates.find((name) => !isIP(name));
   if (tls.servername !== undefined || servername === undefined) return tls;
+
   return {
     ...tls,
     servername,
-    checkServerIdentity: (name, certificate) =>
-      checkServerIdentity(host, certificate) && checkServerIdentity(name, certificate),
+    checkServerIdentity(name, certificate) {
+      const hostError = checkServerIdentity(host, certificate);
+      return hostError === undefined ? undefined : checkServerIdentity(name, certificate);
+    },
   };
 }
 
@@ -66,12 +78,16 @@ export function serverConnector({ AbstractConnector }: typeof Ioredis, login: Lo
     async connect() {
       this.connecting = true;
       await login.password?.refresh();
+      // ioredis clears the flag if the client is disconnected meanwhile.
       if (!this.connecting) throw new Error("Connection is closed.");
+
       const { path, host, port, family } = this.#options;
       const target = (path ? { path } : { host, port, family }) as NetConnectOpts;
       this.stream = login.address.tls
         ? connectTls({ ...target, ...tlsFor(host!, login) })
         : connect(target);
+
+      // ioredis reads `firstError` if the socket fails before it has added its own listener.
       return this.stream.once("error", (error) => {
         this.firstError = error;
       });
@@ -96,7 +112,7 @@ export function sentinelConnector({ SentinelConnector }: typeof Ioredis, login: 
       return super.connectToSentinel(sentinel, { ...options, tls });
     }
 
-    // Unlike that of resolve(), its result has the same form before and after ioredis 6.2.
+    // This step is replaced instead of resolve(), whose result has changed its form in ioredis 6.2.
     override async resolveMaster(sentinel: unknown) {
       const [primary] = await Promise.all([
         super.resolveMaster(sentinel),

@@ -1,13 +1,14 @@
-// Ends a connection that is silent during its set-up: it was accepted but never answered, or its server is loading data
-// and ioredis would pause for up to ten seconds. Only for connections that Tidegate opens.
+// Ends a connection that is silent during its handshake, so that ioredis tries a new one. Either the connection was
+// accepted but never answered, or its server is loading data, and ioredis would pause for up to ten seconds. Only for
+// connections that Tidegate opens.
 
 import { BACKGROUND, type Timer } from "../../../ports/timer.ts";
 
-/** Longest silence during set-up. A tunnel accepts at once, so the first answer takes two round trips. */
-const SILENT_MS = 1_000;
+/** A tunnel accepts a connection at once, so the first answer can take two round trips. */
+const MAX_SILENCE_MS = 1_000;
 
-/** The members of an ioredis connection that Tidegate uses. */
-export interface OwnLink {
+/** The members of an ioredis client that are needed here. */
+interface WatchedClient {
   readonly stream?: {
     on(event: "data", listener: () => void): unknown;
     destroy(error: Error): unknown;
@@ -16,40 +17,48 @@ export interface OwnLink {
 }
 
 /**
- * Watches every set-up of a connection, including reconnects.
- * @param isLonger whether the set-up goes on after ioredis' part. The returned function then ends it.
+ * Watches every handshake of a client, including those of reconnects.
+ * @param endsOnReady false if the caller adds steps of its own to the handshake of ioredis.
+ * @returns a function by which such a caller ends the present handshake.
  */
-export function watchSetUp(link: OwnLink, timer: Timer, isLonger = false): () => void {
-  let cancel = () => {};
-  /** Stream of the connection in set-up. */
-  let current: OwnLink["stream"];
-  const wait = () => {
-    cancel();
-    const stream = current;
-    // If this process was busy for that long, data may have arrived already. The second timer lets it be read.
-    cancel = timer.after(
-      SILENT_MS,
-      () => {
-        cancel = timer.after(0, () => {
-          stream?.destroy(new Error(`no data for ${SILENT_MS} ms during connection setup`));
-        });
-      },
-      BACKGROUND,
-    );
-  };
-  const end = () => {
-    current = undefined;
-    cancel();
-  };
-  link.on("connect", () => {
-    const { stream } = link;
-    current = stream;
+export function watchHandshakes(
+  client: WatchedClient,
+  timer: Timer,
+  { endsOnReady = true } = {},
+): () => void {
+  /** The socket whose handshake is under way. */
+  let watched: WatchedClient["stream"];
+  let cancelTimeout = () => {};
+
+  function restartTimeout(): void {
+    cancelTimeout();
+    const stream = watched;
+    const destroy = () => {
+      stream?.destroy(new Error(`no data for ${MAX_SILENCE_MS} ms during connection setup`));
+    };
+    // If this process was busy for that long, data may have arrived already. A second timer lets it be read first.
+    const destroyAfterReading = () => {
+      cancelTimeout = timer.after(0, destroy);
+    };
+    cancelTimeout = timer.after(MAX_SILENCE_MS, destroyAfterReading, BACKGROUND);
+  }
+
+  function beginHandshake(): void {
+    const { stream } = client;
+    watched = stream;
     stream?.on("data", () => {
-      if (current === stream) wait();
+      if (watched === stream) restartTimeout();
     });
-    wait();
-  });
-  if (!isLonger) link.on("ready", end);
-  link.on("close", end);
-  return end;
+    restartTimeout();
+  }
+
+  function endHandshake(): void {
+    watched = undefined;
+    cancelTimeout();
+  }
+
+  client.on("connect", beginHandshake);
+  if (endsOnReady) client.on("ready", endHandshake);
+  client.on("close", endHandshake);
+  return endHandshake;
 }

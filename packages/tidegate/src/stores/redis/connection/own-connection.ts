@@ -9,123 +9,146 @@
 import type { Cluster, Redis } from "ioredis";
 import { isConnectTimeout } from "../../../errors.ts";
 import { messageOf } from "../../../platform/message-of.ts";
+import type { Warning } from "../../../ports/telemetry.ts";
 import { afterSteps, BACKGROUND, waitAtMost } from "../../../ports/timer.ts";
 import { systemRandom, systemTimer } from "../../../runtime/system.ts";
 import { createSystemClock } from "../../../runtime/system-clock.ts";
 import { corkAll, createCommand } from "../clients/ioredis-client.ts";
-import { CONNECTING_MS } from "../connecting.ts";
 import { isOtherProtocol, isSlotMoving } from "../faults.ts";
 import { slotOf } from "../protocol/key.ts";
-import type { ConnectionEvents, RedisCommands } from "../redis-commands.ts";
-import { createOwnCallClass, type OwnCall } from "./abandonable-command.ts";
+import type { AfterRepeat, ConnectionEvents, RedisCommands } from "../redis-commands.ts";
+import { CALL_TIMEOUT_MS, CONNECTING_MS } from "../timeouts.ts";
+import { type AbandonableCommand, createAbandonableCommandClass } from "./abandonable-command.ts";
+import { connectionError, isNoConnection } from "./connection-errors.ts";
 import { type Login, type LoginOptions, readLogin } from "./connectors.ts";
-import { watchSetUp } from "./handshake-timeout.ts";
-import { CALL_TIMEOUT_MS, openIoredis, reconnectMs, unrefLink } from "./open-ioredis.ts";
+import { watchHandshakes } from "./handshake-timeout.ts";
+import { openIoredis, reconnectMs, unrefClient } from "./open-ioredis.ts";
 import { resetSocket } from "./reset-socket.ts";
 import { followSentinels } from "./sentinels.ts";
 
-/** Time before the timeout at which the error of a moving slot should have arrived. */
-const SPARE_MS = 15;
-
-type RepeatStep = Parameters<NonNullable<RedisCommands["afterRepeat"]>>[0];
+/** A call for a moving slot is retried only if its error would still arrive this long before the timeout. */
+const RETRY_MARGIN_MS = 15;
 
 export class OwnConnection implements RedisCommands {
   readonly cluster: boolean;
   readonly ordered = true;
+
   readonly #client: Redis | Cluster;
   readonly #login: Login;
-  readonly #Call: ReturnType<typeof createOwnCallClass>;
+  readonly #Command: ReturnType<typeof createAbandonableCommandClass>;
+  readonly #clock = createSystemClock();
+  readonly #stopSentinels: (() => void) | undefined;
   /** Calls that wait for a connection. ioredis' own queues ignore timeouts, and that of its Cluster has no bound. */
-  readonly #waiting = new Set<OwnCall>();
+  readonly #waiting = new Set<AbandonableCommand>();
+
+  #state: "connecting" | "open" | "lost" = "connecting";
+  /** Whether close() was called. The state above follows the socket, which closes later. */
+  #closed = false;
   /** Last connection error. ioredis rejects waiting commands with an error that has only the number of attempts. */
   #lastError: unknown;
-  readonly #clock = createSystemClock();
-  #closed = false;
-  #keepsProcess = true;
-  #state: "connecting" | "open" | "lost" = "connecting";
-  /** Attempts to connect since the last call that was answered. */
-  #attempts = 0;
+  /** Attempts to reconnect since the last call that was answered. */
+  #reconnects = 0;
+  #keepsProcessAlive = true;
   #events: ConnectionEvents | undefined;
-  /** Runs after a call that may have left its usual node, so that WAIT asks the node that has the write. */
-  #afterRepeat: RepeatStep | undefined;
-  readonly #stopSentinels: (() => void) | undefined;
+  #afterRepeat: AfterRepeat | undefined;
 
   /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
   constructor(url: string, options: LoginOptions = {}, random = systemRandom) {
     this.#login = readLogin(url, options);
-    const { address } = this.#login;
+    const { kind } = this.#login.address;
+
     const client = openIoredis(this.#login, () => {
-      this.#attempts += 1;
-      return this.#attempts === 1 ? 0 : reconnectMs(this.#attempts - 1, random);
+      this.#reconnects += 1;
+      return this.#reconnects === 1 ? 0 : reconnectMs(this.#reconnects - 1, random);
     });
-    this.cluster = address.kind === "cluster";
+    this.cluster = kind === "cluster";
     this.#client = client;
-    this.#Call = createOwnCallClass();
+    this.#Command = createAbandonableCommandClass();
+
     // Without a listener, ioredis prints each error.
     client.on("error", (error) => {
       this.#lastError = error;
     });
-    client.on("close", () => {
-      // All nodes of a Cluster have closed their connections.
-      if (this.cluster && this.#state === "open") this.#events?.lost();
-      // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
-      if (this.#state !== "lost" && !isConnectTimeout(this.#lastError)) this.#rejectWaiting();
-      this.#state = "connecting";
-    });
+    client.on("close", () => this.#onClose());
+
     if (this.cluster) {
-      client.on("+node", (link) => watchSetUp(link, systemTimer));
-      client.on("+node", handleAsking);
-      client.on("ready", () => this.#sendWaiting());
-      return;
+      client.on("+node", (node) => watchHandshakes(node, systemTimer));
+      client.on("+node", ignoreAskingErrors);
+      client.on("ready", () => this.#open());
+    } else {
+      const endHandshake = watchHandshakes(client, systemTimer, { endsOnReady: false });
+      client.on("ready", () => void this.#finishHandshake(client as Redis, endHandshake));
     }
-    const endSetUp = watchSetUp(client, systemTimer, true);
-    client.on("ready", () => void this.#greet(client as Redis, endSetUp));
-    if (address.kind !== "sentinel") return;
-    this.#stopSentinels = followSentinels(client as Redis, this.#login, systemTimer, (warning) => {
-      this.#events?.onWarning(warning);
-    });
+
+    if (kind === "sentinel") {
+      const warn = (warning: Warning) => this.#events?.onWarning(warning);
+      this.#stopSentinels = followSentinels(client as Redis, this.#login, systemTimer, warn);
+    }
   }
 
-  /** Lets the process end while no call is in flight. A caller that waits for a connection needs a timer of its own. */
-  unref(): this {
-    this.#keepsProcess = false;
-    unrefLink(this.#client);
-    return this;
-  }
+  /** The last two parameters are for this class itself. They are positional because each check passes here. */
+  async send(
+    key: string,
+    args: string[],
+    waitMs: number,
+    replyEncoding: "utf8" | null = "utf8",
+    isRetry = false,
+  ): Promise<unknown> {
+    if (this.#closed) throw new Error("the connection is closed");
 
-  /** Opens the connection for calls once the server answers PING, which all proxies accept. */
-  async #greet(client: Redis, endSetUp: () => void): Promise<void> {
-    const { stream } = client;
-    const { database } = this.#login.address;
+    const sentAtUs = this.#clock.steady();
+    const call = createCommand(this.#Command, args, replyEncoding);
+    // A command without a key, such as WAIT, would go to any node.
+    if (this.cluster) call.getSlot = () => slotOf(key);
+    const mayLeaveNode = this.#afterRepeat !== undefined && (isRetry || this.#lacksNode(key));
+
+    if (this.#state === "open") this.#client.sendCommand(call);
+    else this.#waiting.add(call);
+    // The timer is set after the write, so that Redis works meanwhile.
+    const cancelTimeout = this.#startTimeout(call, waitMs);
+
     try {
-      // If its own SELECT fails, ioredis goes on in database 0.
-      await (database ? client.select(database) : client.ping());
+      const reply = await call.promise;
+      this.#reconnects = 0;
+
+      const wasRedirected = call.writes > 1;
+      if (mayLeaveNode || wasRedirected) {
+        await this.#afterRepeat?.((next) => this.#sendToSameNode(call, next), waitMs);
+      }
+      return reply;
     } catch (error) {
-      if (withoutConnection(error)) return;
       const reason = messageOf(error);
-      if (database) return void stream.destroy(new Error(`SELECT ${database} failed: ${reason}`));
-      if (!reason.startsWith("NOPERM")) return void stream.destroy(error as Error);
+
+      // Redis has done nothing with a call for a moving slot, so it is safe to retry.
+      const elapsedMs = (this.#clock.steady() - sentAtUs) / 1_000;
+      const hasTimeToRetry = 2 * elapsedMs + RETRY_MARGIN_MS < waitMs;
+      if (isSlotMoving(reason) && hasTimeToRetry) {
+        return this.send(key, args, Math.floor(waitMs - elapsedMs), replyEncoding, true);
+      }
+
+      if (isNoConnection(error) || isOtherProtocol(reason)) {
+        throw connectionError(this.#lastError ?? error, this.#login);
+      }
+      throw error;
+    } finally {
+      cancelTimeout();
     }
-    endSetUp();
-    const lose = () => {
-      if (this.#state !== "open") return;
-      this.#state = "lost";
-      this.#events?.lost();
-    };
-    // An error without a code is Tidegate's own: the server did not answer.
-    stream.on("end", lose).on("error", (error) => "code" in error && lose());
-    this.#sendWaiting();
   }
 
-  /** A distant server needs more round trips for a connection than one call waits for. */
+  sendForBytes(key: string, args: string[], waitMs: number): Promise<unknown> {
+    return this.send(key, args, waitMs, null);
+  }
+
+  /** Repeats a ping that times out while connecting: a distant server needs more round trips than one call allows. */
   async whenReady(ping: () => Promise<void>): Promise<void> {
-    for (let left = CONNECTING_MS / CALL_TIMEOUT_MS - 1; ; left -= 1) {
+    const maxPings = CONNECTING_MS / CALL_TIMEOUT_MS;
+    for (let pings = 1; ; pings += 1) {
       const wasOpen = this.#state === "open";
       try {
         return await ping();
       } catch (error) {
         const isTimeout = messageOf(error).endsWith(` within ${CALL_TIMEOUT_MS} ms`);
-        if (wasOpen || !isTimeout || left === 0) throw error;
+        if (wasOpen || !isTimeout || pings === maxPings) throw error;
       }
     }
   }
@@ -137,7 +160,7 @@ export class OwnConnection implements RedisCommands {
     };
   }
 
-  afterRepeat(step: RepeatStep): void {
+  afterRepeat(step: AfterRepeat): void {
     this.#afterRepeat = step;
   }
 
@@ -145,51 +168,91 @@ export class OwnConnection implements RedisCommands {
     return (this.#client as Cluster).slots?.[slot]?.[0] ?? "";
   }
 
-  sendForBytes(key: string, args: string[], waitMs: number): Promise<unknown> {
-    return this.send(key, args, waitMs, null);
+  holdWrites(): () => void {
+    return corkAll(this.#client);
   }
 
-  async send(
-    key: string,
-    args: string[],
-    waitMs: number,
-    replyEncoding: "utf8" | null = "utf8",
-    isRepeat = false,
-  ): Promise<unknown> {
-    if (this.#closed) throw new Error("the connection is closed");
-    const sentAt = this.#clock.steady();
-    const call = createCommand(this.#Call, args, replyEncoding);
-    // A command without a key, such as WAIT, would go to any node.
-    if (this.cluster) call.getSlot = () => slotOf(key);
-    const mayLeaveNode = this.#afterRepeat !== undefined && (isRepeat || this.#lacksNode(key));
-    if (this.#state === "open") this.#client.sendCommand(call);
-    else this.#waiting.add(call);
-    // After the write, so that Redis works meanwhile.
-    const cancelTimeout = this.#startTimeout(call, waitMs);
+  /** Lets the process end while no call is in flight. A caller that waits for a connection needs a timer of its own. */
+  unref(): this {
+    this.#keepsProcessAlive = false;
+    unrefClient(this.#client);
+    return this;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#client.disconnect();
+    this.#stopSentinels?.();
+    this.#rejectWaiting();
+  }
+
+  /** Opens the connection to a single server once that has answered a command. All proxies accept PING. */
+  async #finishHandshake(client: Redis, endHandshake: () => void): Promise<void> {
+    const { stream } = client;
+    const { database } = this.#login.address;
+
     try {
-      const reply = await call.promise;
-      this.#attempts = 0;
-      if (mayLeaveNode || call.writes > 1)
-        await this.#afterRepeat?.((next) => this.#sendAfter(call, next), waitMs);
-      return reply;
+      // ioredis sends a SELECT too, but goes on in database 0 if that fails.
+      await (database ? client.select(database) : client.ping());
     } catch (error) {
-      // Redis has done nothing, so the call is repeated if there is time for that.
-      const tookMs = (this.#clock.steady() - sentAt) / 1_000;
-      if (isSlotMoving(messageOf(error)) && 2 * tookMs + SPARE_MS < waitMs)
-        return this.send(key, args, Math.floor(waitMs - tookMs), replyEncoding, true);
-      throw withoutConnection(error) || isOtherProtocol(messageOf(error))
-        ? connectionError(this.#lastError ?? error, this.#login)
-        : error;
-    } finally {
-      cancelTimeout();
+      if (isNoConnection(error)) return;
+
+      // A user without the permission for PING may still run the script.
+      const reason = messageOf(error);
+      const isHarmless = !database && reason.startsWith("NOPERM");
+      if (!isHarmless) {
+        const failure = database ? new Error(`SELECT ${database} failed: ${reason}`) : error;
+        stream.destroy(failure as Error);
+        return;
+      }
     }
+    endHandshake();
+
+    stream.on("end", () => this.#onLost());
+    stream.on("error", (error) => {
+      // An error without a code is Tidegate's own: the server did not answer. That is an outage, not a routine loss.
+      if ("code" in error) this.#onLost();
+    });
+    this.#open();
+  }
+
+  #open(): void {
+    this.#state = "open";
+    this.#lastError = undefined;
+
+    const calls = [...this.#waiting];
+    this.#waiting.clear();
+    for (const call of calls) this.#client.sendCommand(call);
+  }
+
+  #onLost(): void {
+    if (this.#state !== "open") return;
+    this.#state = "lost";
+    this.#events?.lost();
+  }
+
+  #onClose(): void {
+    // A Cluster has no single socket to watch. It closes when all its nodes have closed their connections.
+    if (this.cluster && this.#state === "open") this.#events?.lost();
+
+    // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
+    const hasFailed = this.#state !== "lost" && !isConnectTimeout(this.#lastError);
+    if (hasFailed) this.#rejectWaiting();
+    this.#state = "connecting";
+  }
+
+  #rejectWaiting(): void {
+    const cause = this.#lastError ?? new Error("the connection is closed");
+    const error = connectionError(cause, this.#login);
+    for (const call of this.#waiting) call.reject(error);
+    this.#waiting.clear();
   }
 
   /**
    * A waiting call ends after `waitMs`. One that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up
    * earlier: a slow reply must not cost the connection. Returns a function that cancels the timeout.
    */
-  #startTimeout(call: OwnCall, waitMs: number): () => void {
+  #startTimeout(call: AbandonableCommand, waitMs: number): () => void {
     const writesAtStart = call.writes;
     const afterFullTimeout = () => {
       const error = new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
@@ -217,9 +280,32 @@ export class OwnConnection implements RedisCommands {
       cancel = systemTimer.after(restMs, afterFullTimeout);
     };
 
-    const options = this.#state === "open" || this.#keepsProcess ? undefined : BACKGROUND;
+    const options = this.#state === "open" || this.#keepsProcessAlive ? undefined : BACKGROUND;
     let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), afterWait, options);
     return () => cancel();
+  }
+
+  #abandonWaiting(call: AbandonableCommand, waitedMs: number): void {
+    this.#waiting.delete(call);
+    call.abandon(
+      this.#lastError === undefined
+        ? new Error(`no connection within ${waitedMs} ms`)
+        : connectionError(this.#lastError, this.#login),
+    );
+  }
+
+  /** Resets the connection that still owes the reply to an abandoned call: it is silent, or too far behind. */
+  #resetIfUnanswered(call: AbandonableCommand, error: Error): void {
+    const socket = call.lastStream;
+    if (socket === undefined || socket.destroyed) return;
+
+    // ioredis sends the calls of a lost Cluster node to any other node, which answers with a redirection. Such a call
+    // times out while it waits for the lost node, and the healthy node must keep its connection.
+    const unanswered = this.#findClientOf(call)?.commandQueue.toArray();
+
+    // If ioredis has given the socket up, its queue is unknown.
+    const mayOweReply = unanswered?.some(({ command }) => command === call) ?? true;
+    if (mayOweReply) resetSocket(socket, error);
   }
 
   /** Whether a Cluster has lost the connection to the node of a key. It then sends to any node. */
@@ -231,100 +317,28 @@ export class OwnConnection implements RedisCommands {
   }
 
   /** Sends a command on the connection that has answered a call. Resolves with undefined if it takes too long. */
-  async #sendAfter(call: OwnCall, [name, ...args]: string[]): Promise<unknown> {
-    const node = this.#findLink(call);
+  async #sendToSameNode(call: AbandonableCommand, [name, ...args]: string[]): Promise<unknown> {
+    const node = this.#findClientOf(call);
     if (node === undefined) throw new Error("the connection was closed during the call");
     return waitAtMost(CALL_TIMEOUT_MS, systemTimer, node.call(name!, ...args));
   }
 
-  holdWrites(): () => void {
-    return corkAll(this.#client);
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.#client.disconnect();
-    this.#stopSentinels?.();
-    this.#rejectWaiting();
-  }
-
-  #abandonWaiting(call: OwnCall, waitedMs: number): void {
-    this.#waiting.delete(call);
-    call.abandon(
-      this.#lastError === undefined
-        ? new Error(`no connection within ${waitedMs} ms`)
-        : connectionError(this.#lastError, this.#login),
-    );
-  }
-
-  /** Resets the connection that still owes the reply to an abandoned call: it is silent, or too far behind. */
-  #resetIfUnanswered(call: OwnCall, error: Error): void {
-    const socket = call.lastStream;
-    if (socket === undefined || socket.destroyed) return;
-
-    // ioredis sends the calls of a lost Cluster node to any other node, which answers with a redirection. Such a call
-    // times out while it waits for the lost node, and the healthy node must keep its connection.
-    const unanswered = this.#findLink(call)?.commandQueue.toArray();
-
-    // If ioredis has given the socket up, its queue is unknown.
-    const mayOweReply = unanswered?.some(({ command }) => command === call) ?? true;
-    if (mayOweReply) resetSocket(socket, error);
-  }
-
   /** Returns the client on whose socket a call was last written; undefined if ioredis has given that socket up. */
-  #findLink({ lastStream }: OwnCall): Redis | undefined {
-    const links = this.cluster ? (this.#client as Cluster).nodes() : [this.#client as Redis];
-    return links.find(({ stream }) => stream === lastStream);
-  }
-
-  #sendWaiting(): void {
-    this.#state = "open";
-    this.#lastError = undefined;
-    const calls = [...this.#waiting];
-    this.#waiting.clear();
-    for (const call of calls) this.#client.sendCommand(call);
-  }
-
-  #rejectWaiting(): void {
-    const error = connectionError(
-      this.#lastError ?? new Error("the connection is closed"),
-      this.#login,
-    );
-    for (const call of this.#waiting) call.reject(error);
-    this.#waiting.clear();
+  #findClientOf({ lastStream }: AbandonableCommand): Redis | undefined {
+    const clients = this.cluster ? (this.#client as Cluster).nodes() : [this.#client as Redis];
+    return clients.find(({ stream }) => stream === lastStream);
   }
 }
 
-/** ioredis drops the promise of this command. Its error also reaches the call that follows it. */
-function handleAsking(node: Redis): void {
+/**
+ * ioredis sends ASKING before a redirected call, and drops its promise. An error would be an unhandled rejection. It is
+ * safe to ignore, because it also reaches the call that follows.
+ */
+function ignoreAskingErrors(node: Redis): void {
   const asking = node.asking.bind(node);
   node.asking = () => {
     const reply = asking();
     reply.catch(() => undefined);
     return reply;
   };
-}
-
-/** Whether ioredis gave up on a command because it had no connection. */
-function withoutConnection(error: unknown): boolean {
-  return (
-    error instanceof Error &&
-    (error.name === "MaxRetriesPerRequestError" ||
-      error.name === "ClusterAllFailedError" ||
-      error.message.startsWith("Connection is closed"))
-  );
-}
-
-function connectionError(cause: unknown, { address, password }: Login): Error {
-  const { lastNodeError } = cause as { lastNodeError?: unknown };
-  const error = lastNodeError ?? cause;
-  // A host with several addresses fails with an AggregateError, which has a code but no message.
-  const { message, code } = error as { message?: string; code?: string };
-  let reason = message || code || String(error);
-  if (password?.failure && reason.includes("WRONGPASS"))
-    reason = `the password could not be read: ${password.failure}`;
-  // A proxy passes a name that it does not know to its default server, which mostly speaks HTTP.
-  if (address.tls && isOtherProtocol(reason))
-    reason = `the TLS name leads to another server: ${reason}`;
-  return new Error(`no connection (${reason})`, { cause });
 }

@@ -1,4 +1,4 @@
-// The certificates of TLS connections to Redis.
+// Validates the option `tls` of the Redis store, and converts it to the options of a TLS connection in Node.
 
 import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
@@ -25,11 +25,13 @@ export interface RedisTls {
  */
 export function readTls(tls: RedisTls | undefined, address: RedisUrl): ConnectionOptions {
   if (tls === undefined) return {};
+
   validateOptions(["tls"], tls, ["ca", "cert", "key", "name"]);
   if (!address.tls) {
     const expected = "left out unless the url starts with rediss://";
     throw invalid({ path: ["tls"], expected, got: "a url without TLS" });
   }
+
   const { ca, cert, key, name } = tls;
   if ((cert === undefined) !== (key === undefined)) {
     const got = `only ${key ? "key" : "cert"}`;
@@ -38,8 +40,9 @@ export function readTls(tls: RedisTls | undefined, address: RedisUrl): Connectio
   if (name !== undefined && (typeof name !== "string" || name === "")) {
     throw optionError(["tls", "name"], "the host name in the certificate of Redis", name);
   }
+
   try {
-    // createSecureContext() ignores an authority that is no certificate.
+    // createSecureContext() would ignore an authority that is no certificate. This constructor throws for it.
     if (ca !== undefined) new X509Certificate(ca);
     const secureContext = createSecureContext({ ca, cert, key, allowPartialTrustChain: true });
     return name === undefined ? { secureContext } : { secureContext, servername: name };

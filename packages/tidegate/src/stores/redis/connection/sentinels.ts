@@ -1,27 +1,23 @@
 // Follows the failovers that Sentinels announce. After SENTINEL FAILOVER, the old primary accepts writes for ten more
-// seconds, and then drops them. Only for connections that Tidegate opens.
+// seconds, and then drops them. So the client must leave it at once. Only for connections that Tidegate opens.
+//
+// ioredis has the option `failoverDetector` for this. But that prints every error of its connections, and tries a lost
+// Sentinel again only after a minute.
 
 import type { Redis, RedisOptions } from "ioredis";
 import type { Warning } from "../../../ports/telemetry.ts";
 import { BACKGROUND, type Timer } from "../../../ports/timer.ts";
 import { type Login, tlsFor } from "./connectors.ts";
-import { loadIoredis, unrefLink } from "./open-ioredis.ts";
+import { loadIoredis, unrefClient } from "./open-ioredis.ts";
 
 /** Delay before a lost Sentinel is tried again. */
 const RECONNECT_MS = 1_000;
 /** The interval of pings, and the timeout of each. */
 const HEARTBEAT_MS = 15_000;
-const SILENT: Warning = {
-  code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
-  message:
-    `No Sentinel has answered within ${HEARTBEAT_MS} ms, so a failover may go unnoticed, and counts may be stale. ` +
-    "Check the Sentinels in the URL, and the network.",
-};
 
 /**
- * Reconnects `client` when a Sentinel names another primary, and reports each change. ioredis' `failoverDetector` would
- * print every error of its connections, and try a lost Sentinel again only after a minute.
- * @returns a function that ends it.
+ * Reconnects `client` when a Sentinel names another primary, and warns of each change.
+ * @returns a function that closes the connections to the Sentinels.
  */
 export function followSentinels(
   client: Redis,
@@ -29,74 +25,115 @@ export function followSentinels(
   timer: Timer,
   warn: (warning: Warning) => void,
 ): () => void {
-  const { nodes, masterName, family, sentinelUsername, sentinelPassword } = login.address;
+  /** The address to which `client` last connected. */
   let primary: string | undefined;
+
   client.on("ready", () => {
     const before = primary;
     primary = `${client.stream.remoteAddress}:${client.stream.remotePort}`;
-    if (before === undefined || before === primary) return;
-    const message =
-      `The Redis primary has changed from ${before} to ${primary}. Counts that had not been replicated are ` +
-      "lost, so some keys may exceed their limit.";
-    warn({ code: "TIDEGATE_REDIS_FAILOVER", message });
+    if (before !== undefined && before !== primary) warn(failedOver(before, primary));
   });
-  const switched = (_channel: string, text: string) => {
-    const [name, , , host, port] = text.split(" ");
+
+  const onSwitch = (_channel: string, announcement: string) => {
+    const [name, _oldHost, _oldPort, host, port] = announcement.split(" ");
     const isConnected = client.status === "ready" || client.status === "connect";
-    if (name === masterName && isConnected && primary !== `${host}:${port}`)
+    if (name === login.address.masterName && isConnected && primary !== `${host}:${port}`) {
+      // With `true`, ioredis reconnects, and asks the Sentinels for the primary again.
       client.disconnect(true);
+    }
   };
-  const rejected = (error: Error) => {
-    if (!error.message.startsWith("NOPERM")) return;
-    const message =
-      "A Sentinel refuses to announce failovers, so a failover may lose ten seconds of counts. Give its user the " +
-      `permissions +subscribe and &+switch-master (${error.message}).`;
-    warn({ code: "TIDEGATE_REDIS_MISSES_FAILOVERS", message });
+  const onSubscribeError = (error: Error) => {
+    if (error.message.startsWith("NOPERM")) warn(mayNotSubscribe(error));
   };
-  const options = {
-    username: sentinelUsername,
-    password: sentinelPassword,
-    family,
-    enableReadyCheck: false,
-    disableClientInfo: true,
-    autoResubscribe: false,
-    disconnectTimeout: 0,
-    retryStrategy: () => RECONNECT_MS,
-  } satisfies RedisOptions;
-  const sentinels = nodes.map((node) => {
-    const tls = login.address.tls ? tlsFor(node.host, login) : undefined;
-    const sentinel = new (loadIoredis().Redis)({ ...options, ...node, tls });
-    unrefLink(sentinel);
-    sentinel.on("error", () => undefined).on("message", switched);
-    return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(rejected));
+
+  const sentinels = login.address.nodes.map((node) => {
+    const sentinel = connectToSentinel(node, login);
+    sentinel.on("message", onSwitch);
+    sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(onSubscribeError));
+    return sentinel;
   });
-  const stopHeartbeats = sendHeartbeats(sentinels, timer, () => warn(SILENT));
+  const stopHeartbeats = sendHeartbeats(sentinels, timer, () => warn(ALL_SILENT));
+
   return () => {
     stopHeartbeats();
     for (const sentinel of sentinels) sentinel.disconnect();
   };
 }
 
+function connectToSentinel(node: { host: string; port: number }, login: Login): Redis {
+  const { address } = login;
+  const options = {
+    username: address.sentinelUsername,
+    password: address.sentinelPassword,
+    family: address.family,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    autoResubscribe: false,
+    disconnectTimeout: 0,
+    retryStrategy: () => RECONNECT_MS,
+  } satisfies RedisOptions;
+  const tls = address.tls ? tlsFor(node.host, login) : undefined;
+
+  const { Redis } = loadIoredis();
+  const sentinel = new Redis({ ...options, ...node, tls });
+  unrefClient(sentinel);
+  // Without a listener, ioredis prints each error. The heartbeats report it if all Sentinels are lost.
+  sentinel.on("error", () => undefined);
+  return sentinel;
+}
+
 /**
- * Pings each Sentinel, and replaces a connection whose last ping is unanswered. TCP's keep-alive does not run while
- * data is unanswered. Calls `onSilence` once each time that the last Sentinel stops answering.
+ * Pings each Sentinel, and replaces a connection whose last ping is unanswered. TCP's keep-alive cannot do that,
+ * because it does not run while data is unanswered. Calls `onSilence` each time the last Sentinel stops answering.
  */
 function sendHeartbeats(sentinels: Redis[], timer: Timer, onSilence: () => void): () => void {
   const unanswered = new Set<Redis>();
   let wasSilent = false;
-  const beat = () => {
+
+  function ping(sentinel: Redis): void {
+    unanswered.add(sentinel);
+    sentinel.ping().then(
+      () => unanswered.delete(sentinel),
+      (error) => {
+        // The user may lack the permission for PING. That error is an answer too.
+        if (error.message.startsWith("NOPERM")) unanswered.delete(sentinel);
+      },
+    );
+  }
+
+  function beat(): void {
     const isSilent = unanswered.size === sentinels.length;
     if (isSilent && !wasSilent) onSilence();
     wasSilent = isSilent;
+
     for (const sentinel of sentinels) {
       if (unanswered.has(sentinel)) sentinel.stream?.destroy();
-      unanswered.add(sentinel);
-      const answered = () => unanswered.delete(sentinel);
-      // The user may lack the permission for PING.
-      sentinel.ping().then(answered, (error) => error.message.startsWith("NOPERM") && answered());
+      ping(sentinel);
     }
     cancel = timer.after(HEARTBEAT_MS, beat, BACKGROUND);
-  };
+  }
+
   let cancel = timer.after(HEARTBEAT_MS, beat, BACKGROUND);
   return () => cancel();
+}
+
+const ALL_SILENT: Warning = {
+  code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
+  message:
+    `No Sentinel has answered within ${HEARTBEAT_MS} ms, so a failover may go unnoticed, and counts may be stale. ` +
+    "Check the Sentinels in the URL, and the network.",
+};
+
+function failedOver(before: string, primary: string): Warning {
+  const message =
+    `The Redis primary has changed from ${before} to ${primary}. Counts that had not been replicated are ` +
+    "lost, so some keys may exceed their limit.";
+  return { code: "TIDEGATE_REDIS_FAILOVER", message };
+}
+
+function mayNotSubscribe(error: Error): Warning {
+  const message =
+    "A Sentinel refuses to announce failovers, so a failover may lose ten seconds of counts. Give its user the " +
+    `permissions +subscribe and &+switch-master (${error.message}).`;
+  return { code: "TIDEGATE_REDIS_MISSES_FAILOVERS", message };
 }

@@ -1,55 +1,40 @@
-// Warns if Redis has lost its data, would lose long counts in a restart, or has counts of another version. It runs
-// beside the checks: once a minute while there are calls, and soon after a call has failed, as after a restart.
+// Warns if Redis has lost its data, would lose long counts in a restart, or has counts of another version of Tidegate.
+//
+// Each inspection updates a *mark* on every shard: a Redis key with the time of its first write, and the number of its
+// writes. If that time has changed, or the number has not risen, Redis has lost the mark, and likely counts too.
+// Inspections run beside the checks: once a minute while there are calls, and sooner after a call has failed.
 
 import type { Policy } from "../../../policy/policy.ts";
 import type { Listeners } from "../../../ports/listeners.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
-import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";
 import { KEY_VERSION } from "../protocol/key.ts";
 import type { RedisCommands } from "../redis-commands.ts";
-import { REPEAT_US, type Shards, spreadTags } from "../shards.ts";
+import { type Shards, spreadTags } from "../shards.ts";
+import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 import { type InspectServer, readInfo } from "./inspect-server.ts";
 
 const DAY_US = 86_400_000_000;
-/** Shortest time between two inspections, if calls keep failing. */
-const SOON_US = 5_000_000;
+const INTERVAL_US = 60_000_000;
+/** A failed call may mean a restart of Redis, so the next inspection comes sooner. */
+const INTERVAL_AFTER_FAILURE_US = 5_000_000;
+const MARK_TTL_US = DAY_US;
 
 /**
- * A mark has the time of its first write, the number of its writes, and the format of its last writer. It lasts for a
- * day. All versions share it, so its name and layout must stay. Returns it with the format of the writer before.
+ * Updates a mark, which is the string "SINCE WRITES FORMAT", and returns it with the format of the previous writer.
+ * All versions of Tidegate share the mark, so its name and layout must stay.
  */
-const MARK = `
+const UPDATE_MARK = `
 local since, writes, format = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+) ?(%w*)$')
 since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
-redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${DAY_US / 1_000})
+redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${MARK_TTL_US / 1_000})
 return since .. ' ' .. writes .. ' ' .. (format or '')`;
 
-async function writeMark(commands: RedisCommands, key: string): Promise<string[]> {
-  return String(await commands.send(key, ["EVAL", MARK, "1", key], CALL_TIMEOUT_MS)).split(" ");
-}
-
-const LOST: Warning = {
-  code: "TIDEGATE_STORE_LOST_DATA",
-  message:
-    "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. The affected keys start " +
-    "again with their full limit. Set appendonly yes and maxmemory-policy noeviction in Redis.",
-};
-
-const otherVersion = (format: string): Warning => ({
-  code: "TIDEGATE_OTHER_VERSION",
-  message:
-    `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
-    "so the two versions count separately, and together can exceed the limit. Run one version on all nodes.",
-});
-
-/** In place of a watch, a serverless store writes one mark in each process. Never rejects. */
-export async function warnOfOtherVersion(
-  commands: RedisCommands,
-  prefix: string,
-  warn: (warning: Warning) => void,
-): Promise<void> {
-  const [, , format] = await writeMark(commands, `${prefix}:{ping}:mark`).catch(() => []);
-  if (format && format !== KEY_VERSION) warn(otherVersion(format));
+interface Mark {
+  /** The time of its first write, by Redis' clock. It is only compared. */
+  readonly since: string;
+  readonly writes: number;
+  /** The key format of the previous writer, if it is not ours. */
+  readonly otherFormat: string | undefined;
 }
 
 export interface DataWatchOptions {
@@ -62,15 +47,13 @@ export interface DataWatchOptions {
 }
 
 export class DataWatch {
-  #inspectedAt = Number.NEGATIVE_INFINITY;
-  #waitUs = REPEAT_US;
   readonly #options: DataWatchOptions;
-  /** By Redis key, as last read. */
-  readonly #marks = new Map<string, { since: string; writes: number; at: number }>();
-  /** The name of a policy with a long window. */
-  #long: string | undefined;
-  /** A format other than KEY_VERSION that a mark had in this inspection. */
-  #otherFormat: string | undefined;
+  /** The marks as last read, by Redis key. */
+  readonly #marks = new Map<string, Mark & { readonly readAtUs: number }>();
+  #inspectedAt = Number.NEGATIVE_INFINITY;
+  #intervalUs = INTERVAL_US;
+  /** The name of a policy whose counts last a day or more, so that Redis should write them to disk. */
+  #longPolicy: string | undefined;
   #isPersistenceKnown = false;
 
   constructor(options: DataWatchOptions) {
@@ -78,65 +61,68 @@ export class DataWatch {
   }
 
   use({ name, limits }: Policy): void {
-    if (limits.some(({ windowUs }) => windowUs >= DAY_US)) this.#long ??= name;
+    if (limits.some(({ windowUs }) => windowUs >= DAY_US)) this.#longPolicy ??= name;
   }
 
-  failed(): void {
-    this.#waitUs = SOON_US;
+  /** Shortens the time until the next inspection. */
+  inspectSoon(): void {
+    this.#intervalUs = INTERVAL_AFTER_FAILURE_US;
   }
 
   /** Call it with each call to a Redis that answers. */
-  inspectIfDue(now: number): void {
-    if (Math.abs(now - this.#inspectedAt) >= this.#waitUs) void this.inspect(now);
+  inspectIfDue(nowUs: number): void {
+    if (Math.abs(nowUs - this.#inspectedAt) >= this.#intervalUs) void this.inspect(nowUs);
   }
 
-  /** Never rejects. */
-  async inspect(now: number): Promise<void> {
+  /** Never rejects. A call that fails is taken as no sign of trouble, because outages have their own warning. */
+  async inspect(nowUs: number): Promise<void> {
     const { shards, prefix, listeners, inspectServer } = this.#options;
     if (!shards.isKnown) return;
+
     const isFirst = this.#inspectedAt === Number.NEGATIVE_INFINITY;
-    this.#inspectedAt = now;
-    this.#waitUs = REPEAT_US;
+    this.#inspectedAt = nowUs;
+    this.#intervalUs = INTERVAL_US;
     if (!listeners.all.some(({ onWarning }) => onWarning !== undefined)) return;
-    const warn = (warning: Warning) => {
-      for (const telemetry of listeners.all) telemetry.onWarning?.(warning);
-    };
-    const keys = (shards.groupOf ? spreadTags() : ["ping"]).map((tag) => `${prefix}:{${tag}}:mark`);
-    if (!isFirst) for (const key of keys) void inspectServer?.(key);
-    const isAsked = this.#long !== undefined && !this.#isPersistenceKnown;
-    const [isVolatile, ...losses] = await Promise.all([
-      isAsked && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
-      ...keys.map((key) => this.#isLost(key, now).catch(() => false)),
+
+    const tags = shards.groupOf ? spreadTags() : ["ping"];
+    const keys = tags.map((tag) => markKey(prefix, tag));
+    if (!isFirst) {
+      for (const key of keys) void inspectServer?.(key);
+    }
+
+    const asksPersistence = this.#longPolicy !== undefined && !this.#isPersistenceKnown;
+    const [isVolatile, ...findings] = await Promise.all([
+      asksPersistence && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
+      ...keys.map((key) => this.#updateMark(key, nowUs).catch(() => undefined)),
     ]);
-    if (losses.includes(true)) warn(await this.#explainLoss(keys[losses.indexOf(true)]!));
-    if (this.#otherFormat !== undefined) warn(otherVersion(this.#otherFormat));
-    this.#otherFormat = undefined;
-    if (!isVolatile) return;
-    const message =
-      `Redis has appendonly no, but the counts of policy ${this.#long} last a day or more. A restart of Redis can ` +
-      "lose everything counted since its last snapshot. Set appendonly yes in Redis.";
-    warn({ code: "TIDEGATE_STORE_NOT_PERSISTENT", message });
+
+    const lostKey = keys.find((_, index) => findings[index]?.isLost);
+    if (lostKey !== undefined) this.#warn(await this.#explainLoss(lostKey));
+
+    const otherFormat = findings.findLast((finding) => finding?.otherFormat)?.otherFormat;
+    if (otherFormat !== undefined) this.#warn(otherVersion(otherFormat));
+
+    if (isVolatile) this.#warn(notPersistent(this.#longPolicy));
   }
 
-  async #isLost(key: string, at: number): Promise<boolean> {
+  /** Updates a mark, and compares it with the last reading. */
+  async #updateMark(key: string, nowUs: number) {
     const last = this.#marks.get(key);
-    const [since = "", writes, format] = await writeMark(this.#options.commands, key);
-    if (format && format !== KEY_VERSION) this.#otherFormat = format;
-    this.#marks.set(key, { since, writes: Number(writes), at });
-    // Fewer writes show an older snapshot.
-    const differs = since !== last?.since || Number(writes) <= last.writes;
-    return last !== undefined && at - last.at < 0.9 * DAY_US && differs;
+    const mark = await writeMark(this.#options.commands, key);
+    this.#marks.set(key, { ...mark, readAtUs: nowUs });
+
+    // After a long time without calls, the mark may simply have expired.
+    const shouldExist = last !== undefined && nowUs - last.readAtUs < 0.9 * MARK_TTL_US;
+    // A new mark has another start. One from an older snapshot has too few writes.
+    const isLost = shouldExist && (mark.since !== last.since || mark.writes <= last.writes);
+    return { isLost, otherFormat: mark.otherFormat };
   }
 
-  /** A restart resets the count of evicted keys. So if there are any, only the mark may be gone. */
+  /** A restart resets Redis' count of evicted keys. So if there are any, the mark may just have been evicted. */
   async #explainLoss(key: string): Promise<Warning> {
     const info = await readInfo(this.#options.commands, key, "stats").catch(() => "");
-    const count = /^evicted_keys:(\d+)/m.exec(info)?.[1] ?? "0";
-    if (count === "0") return LOST;
-    const message =
-      `Redis is full, and has evicted ${count} keys since its start. The affected keys start again with their ` +
-      "full limit. Give Redis more memory, and set maxmemory-policy to noeviction.";
-    return { code: "TIDEGATE_REDIS_EVICTS", message };
+    const evictedKeys = /^evicted_keys:(\d+)/m.exec(info)?.[1] ?? "0";
+    return evictedKeys === "0" ? LOST_DATA : evicts(evictedKeys);
   }
 
   async #lacksAppendOnlyFile(key: string): Promise<boolean> {
@@ -144,4 +130,59 @@ export class DataWatch {
     this.#isPersistenceKnown = true;
     return info.includes("aof_enabled:0");
   }
+
+  #warn(warning: Warning): void {
+    for (const telemetry of this.#options.listeners.all) {
+      telemetry.onWarning?.(warning);
+    }
+  }
+}
+
+/** A serverless store has no DataWatch. It calls this instead, once in each process. Never rejects. */
+export async function warnOfOtherVersion(
+  commands: RedisCommands,
+  prefix: string,
+  warn: (warning: Warning) => void,
+): Promise<void> {
+  const mark = await writeMark(commands, markKey(prefix, "ping")).catch(() => undefined);
+  if (mark?.otherFormat !== undefined) warn(otherVersion(mark.otherFormat));
+}
+
+function markKey(prefix: string, tag: string): string {
+  return `${prefix}:{${tag}}:mark`;
+}
+
+async function writeMark(commands: RedisCommands, key: string): Promise<Mark> {
+  const reply = await commands.send(key, ["EVAL", UPDATE_MARK, "1", key], CALL_TIMEOUT_MS);
+  const [since = "", writes, format] = String(reply).split(" ");
+  const otherFormat = format && format !== KEY_VERSION ? format : undefined;
+  return { since, writes: Number(writes), otherFormat };
+}
+
+const LOST_DATA: Warning = {
+  code: "TIDEGATE_STORE_LOST_DATA",
+  message:
+    "Redis has lost data: it was restarted, flushed or replaced, or has evicted keys. The affected keys start " +
+    "again with their full limit. Set appendonly yes and maxmemory-policy noeviction in Redis.",
+};
+
+function evicts(count: string): Warning {
+  const message =
+    `Redis is full, and has evicted ${count} keys since its start. The affected keys start again with their ` +
+    "full limit. Give Redis more memory, and set maxmemory-policy to noeviction.";
+  return { code: "TIDEGATE_REDIS_EVICTS", message };
+}
+
+function otherVersion(format: string): Warning {
+  const message =
+    `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
+    "so the two versions count separately, and together can exceed the limit. Run one version on all nodes.";
+  return { code: "TIDEGATE_OTHER_VERSION", message };
+}
+
+function notPersistent(policy: string | undefined): Warning {
+  const message =
+    `Redis has appendonly no, but the counts of policy ${policy} last a day or more. A restart of Redis can ` +
+    "lose everything counted since its last snapshot. Set appendonly yes in Redis.";
+  return { code: "TIDEGATE_STORE_NOT_PERSISTENT", message };
 }

@@ -1,12 +1,12 @@
-// Warns once if Redis is set up in a way that loses counts.
+// Reads the settings of a Redis server, and warns once of each one that loses counts.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
-import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";
 import type { RedisCommands } from "../redis-commands.ts";
+import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 
-/** A script, because twemproxy closes the connection on INFO. A section is empty if the user may not call that. */
-const INFO = `
+/** Calls INFO in a script, because twemproxy closes the connection on INFO itself. A forbidden section is left out. */
+const READ_INFO = `
 local text = ''
 for _, section in ipairs(ARGV) do
   local info = redis.pcall('INFO', section)
@@ -22,11 +22,6 @@ const ACTIVE_REPLICA: Warning = {
     "all nodes, or a separate Redis in each region.",
 };
 
-/** Returns sections of INFO from the server that has a key. */
-export async function readInfo(commands: RedisCommands, key: string, ...sections: string[]) {
-  return String(await commands.send(key, ["EVAL", INFO, "1", key, ...sections], CALL_TIMEOUT_MS));
-}
-
 /** Inspects the server that has a key. Returns the round trip in milliseconds; undefined if the call fails. */
 export type InspectServer = (key: string) => Promise<number | undefined>;
 
@@ -40,16 +35,33 @@ export function createInspector(
     if (!reported.has(warning.message)) warn(warning);
     reported.add(warning.message);
   };
+
   return async (key) => {
-    const sentAt = clock.now();
+    const sentAtUs = clock.now();
     const info = await readInfo(commands, key, "memory", "replication").catch(() => undefined);
     if (info === undefined) return undefined;
-    const policy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
-    const message =
-      `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
-      "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
-    if (policy !== "noeviction") warnOnce({ code: "TIDEGATE_REDIS_EVICTS", message });
+
+    const evictionPolicy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
+    if (evictionPolicy !== "noeviction") warnOnce(mayEvict(evictionPolicy));
     if (/^role:active-replica/m.test(info)) warnOnce(ACTIVE_REPLICA);
-    return Math.ceil((clock.now() - sentAt) / 1_000);
+
+    return Math.ceil((clock.now() - sentAtUs) / 1_000);
   };
+}
+
+/** Returns sections of INFO from the server that has a key. */
+export async function readInfo(
+  commands: RedisCommands,
+  key: string,
+  ...sections: string[]
+): Promise<string> {
+  const args = ["EVAL", READ_INFO, "1", key, ...sections];
+  return String(await commands.send(key, args, CALL_TIMEOUT_MS));
+}
+
+function mayEvict(policy: string): Warning {
+  const message =
+    `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of rate-limited keys, ` +
+    "which are then allowed again. Set maxmemory-policy to noeviction, on a Redis that only Tidegate uses.";
+  return { code: "TIDEGATE_REDIS_EVICTS", message };
 }

@@ -14,8 +14,8 @@ import {
 } from "../../../algorithms/state/metadata.ts";
 import type { State } from "../../../algorithms/state/state.ts";
 import { encodeRules } from "../../../algorithms/state/stored-rules.ts";
-import { CALL_TIMEOUT_MS } from "../connection/open-ioredis.ts";
 import type { RedisCommands } from "../redis-commands.ts";
+import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 import { escapeChoice } from "./encode-policy.ts";
 import { packDoubles, readValue, unpackDoubles, writeValue } from "./stored-value.ts";
 

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { test, vi } from "vitest";
 import { STEPS } from "../../../../src/ports/timer.ts";
 import { adaptUpstash } from "../../../../src/stores/redis/clients/upstash.ts";
-import { CALL_TIMEOUT_MS } from "../../../../src/stores/redis/connection/open-ioredis.ts";
+import { CALL_TIMEOUT_MS } from "../../../../src/stores/redis/timeouts.ts";
 
 test("an aborted request fails, although the client returns a result for it", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "vitest";
-import { watchSetUp } from "../../../../src/stores/redis/connection/handshake-timeout.ts";
+import { watchHandshakes } from "../../../../src/stores/redis/connection/handshake-timeout.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualTimer } from "../../../support/manual-timer.ts";
 
@@ -19,7 +19,7 @@ class FakeStream extends EventEmitter {
 function watched() {
   const timer = createManualTimer(createManualClock());
   const link = Object.assign(new EventEmitter(), { stream: new FakeStream() });
-  watchSetUp(link, timer);
+  watchHandshakes(link, timer);
   return { timer, link };
 }
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createKeyNames } from "../../../../src/stores/redis/protocol/key.ts";
-import { InRedis } from "../../../../src/stores/redis/redis-store.ts";
+import { RedisStore } from "../../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { settled } from "../../../support/manual-timer.ts";
 
@@ -18,7 +18,7 @@ async function warningsOf(first: string | Error, later = first): Promise<string[
     if (info instanceof Error) throw info;
     return info;
   };
-  const store = new InRedis(
+  const store = new RedisStore(
     { cluster: false, ordered: true, send },
     { text: "", sha: "" },
     {

@@ -1,0 +1,108 @@
+// Holds calls back while the connection to Redis is being prepared, so that this time does not count against their
+// timeout. That happens at three moments, none of which is an outage:
+// - at the start;
+// - after the server has closed a working connection, as it does with an idle one;
+// - after this process was frozen, because its connection may have died meanwhile.
+
+import type { Warning } from "../../ports/telemetry.ts";
+import type { Timer } from "../../ports/timer.ts";
+import type { PauseWatch } from "../../runtime/pause-watch.ts";
+import { type Attempt, Connecting } from "./connecting.ts";
+import { isRedirected } from "./faults.ts";
+import type { Pinger } from "./health/pinger.ts";
+import type { RedisCommands } from "./redis-commands.ts";
+import type { ScriptCalls } from "./script-calls.ts";
+import type { Shards } from "./shards.ts";
+
+export type WatchPauses = (onPause: () => void) => PauseWatch;
+
+interface ReadinessOptions {
+  readonly commands: RedisCommands;
+  readonly calls: Pick<ScriptCalls, "isFailing">;
+  readonly shards: Shards;
+  readonly pinger: Pinger;
+  readonly isCluster: boolean;
+  readonly timer: Timer;
+  readonly watchPauses: WatchPauses | undefined;
+}
+
+export class Readiness {
+  readonly #options: ReadinessOptions;
+  /** A serverless store has no connection to prepare or to watch. */
+  readonly #isServerless: boolean;
+  readonly #attempts: Connecting;
+  #pauses: PauseWatch | undefined;
+  #stopWatchingClient: (() => void) | undefined;
+
+  constructor(options: ReadinessOptions) {
+    const { commands, timer } = options;
+    this.#options = options;
+    this.#isServerless = commands.isServerless === true;
+    this.#attempts = new Connecting((attempt) => this.#prepare(attempt), timer, commands.cluster);
+  }
+
+  /** Returns the promise that calls must wait for; undefined if they may go. The first call begins to connect. */
+  connecting(): Promise<void> | undefined {
+    if (this.#isServerless) return undefined;
+
+    this.#pauses?.check();
+    if (!this.#attempts.hasBegun) this.#attempts.begin();
+    return this.#attempts.pending;
+  }
+
+  /** Begins to watch for pauses of this process and for lost connections. */
+  watch(onWarning: (warning: Warning) => void): void {
+    if (this.#isServerless) return;
+    const { commands, calls, watchPauses } = this.#options;
+
+    const prepareAgain = () => {
+      if (this.#attempts.hasBegun) this.#attempts.begin();
+    };
+    const lost = () => {
+      // A connection that is lost after a failed call is part of an outage, and calls must not wait for that to end.
+      const isOutage = calls.isFailing && this.#attempts.pending === undefined;
+      if (!isOutage) prepareAgain();
+    };
+
+    this.#pauses = watchPauses?.(prepareAgain);
+    this.#stopWatchingClient = commands.watch?.({ lost, onWarning });
+  }
+
+  stopWatching(): void {
+    this.#pauses?.stop();
+    this.#stopWatchingClient?.();
+  }
+
+  /** Waits until Redis answers, finds its shards, and connects to each of them. */
+  async #prepare({ isRepeat, onConnected }: Attempt): Promise<void> {
+    const { commands, shards, pinger, isCluster } = this.#options;
+
+    // If the nodes of a Cluster are known already, the pings to each of them below are enough.
+    const hasKnownNodes = isRepeat && isCluster && pinger.knowsServers;
+    if (!hasKnownNodes) {
+      const ping = () => pinger.ping();
+      await (commands.whenReady?.(ping) ?? ping());
+    }
+    await shards.find();
+    onConnected();
+
+    const hasNewShards = !isRepeat && shards.groupOf !== undefined;
+    if (!isCluster && !hasNewShards) return;
+
+    const connected = this.#connectToShards();
+    // A Cluster client of the application keeps the pings in its queue even if it fails to reconnect. whenReady()
+    // rejects in that case.
+    if (isRepeat) await commands.whenReady?.(() => connected);
+    await connected;
+  }
+
+  /** Each shard needs the script, and ioredis connects to a node only with the first call for it. A ping does both. */
+  async #connectToShards(): Promise<void> {
+    const { commands, pinger } = this.#options;
+    const results = await pinger.pingAll();
+
+    // To a client for a single server, one node of a Cluster looks like a proxy that shards, until it redirects a key.
+    const redirected = results.find(isRedirected);
+    if (redirected && !commands.cluster) throw redirected.reason;
+  }
+}
