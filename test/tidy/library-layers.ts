@@ -185,7 +185,7 @@ export const LAYERS: readonly Layer[] = [
       "stores/",
       "runtime/",
       "middleware/core/response/denial-page.ts",
-      "middleware/core/response/rate-limit-headers.ts",
+      "middleware/core/response/reset-time.ts",
     ],
     packages: [],
   },

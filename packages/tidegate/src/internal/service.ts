@@ -10,7 +10,7 @@ export { resolve } from "../calls/requests/resolve-request.ts";
 export { rememberedChoice } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";
 export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/response/denial-page.ts";
-export { resetSeconds } from "../middleware/core/response/rate-limit-headers.ts";
+export { resetSeconds } from "../middleware/core/response/reset-time.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
 export type { GrantName } from "../policy/grants/grant-table.ts";
 export { findRaised, type Grant } from "../policy/grants/granted-window.ts";

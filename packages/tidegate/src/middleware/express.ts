@@ -2,7 +2,8 @@
 
 import type { NextFunction, Request, RequestHandler, Response } from "express";
 import type { Decision } from "../decisions/decision.ts";
-import { follow, Guard } from "./core/guard.ts";
+import { Guard } from "./core/guard.ts";
+import { followResult } from "./core/guard-result.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
@@ -56,14 +57,18 @@ export interface RateLimitOptions<Name extends string = string>
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): RequestHandler {
   const guard = new Guard(EXPRESS, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
+
   return function rateLimited(req, res, next) {
-    let verdict = guard.decide(req, res);
-    // express-ws has accepted the WebSocket already. A message that arrives before the route listens would be lost.
-    if (verdict instanceof Promise && "ws" in req) {
+    let result = guard.decide(req, res);
+
+    // With express-ws, the WebSocket is already open at this point. Pause it while we wait for the decision, because a
+    // message that arrives before the route listens would be lost.
+    if (result instanceof Promise && "ws" in req) {
       req.socket.pause();
-      verdict = verdict.finally(() => req.socket.resume());
+      result = result.finally(() => req.socket.resume());
     }
-    follow(verdict, next, (decision) => onDenied(req, res, decision, next));
+
+    followResult(result, next, (decision) => onDenied(req, res, decision, next));
   };
 }
 
@@ -75,7 +80,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
 export function limitRequests(options: ShortForm<RateLimitOptions>): RequestHandler {
-  return rateLimit(toLongForm(options, EXPRESS.options));
+  return rateLimit(toLongForm(options, EXPRESS.extraOptions));
 }
 
 /**
@@ -96,6 +101,7 @@ function deny(req: Request, res: Response, decision: Decision): void {
     res.destroy();
     return;
   }
+
   const { status, headers, body } = denialAnswer(decision, req.headers?.accept);
   res.statusCode = status;
   for (const [name, value] of Object.entries(headers)) res.setHeader(name, value);

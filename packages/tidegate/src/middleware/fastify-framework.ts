@@ -1,48 +1,69 @@
-// The requests and replies of Fastify, for "tidegate/fastify" and "tidegate/nest".
+// Connects the shared logic of the middlewares to Fastify, for "tidegate/fastify" and "tidegate/nest".
 
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { clientKey } from "./core/client-key.ts";
-import type { Framework } from "./core/guard.ts";
+import type { Framework } from "./core/framework.ts";
 import { fingerprintOf, watchExchange } from "./core/node-exchange.ts";
 import { HEADER_OPTIONS } from "./core/options/options.ts";
 
 export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
-  options: HEADER_OPTIONS,
-  clientIp(request) {
-    const address = request.ip;
-    const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
-    const isOfSocket = address === request.raw.socket?.remoteAddress;
-    return clientKey(request, {
-      address,
-      trustsAll: isForwarded && trustsAll(request),
-      ignoresProxy: isForwarded && isOfSocket && (request.ips?.length ?? 1) === 1,
-      isProxy: () => trustsEach(request, request.ips ?? []),
-      example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
-    });
-  },
+  extraOptions: HEADER_OPTIONS,
+  clientIp,
   exchange: (request, reply) => watchExchange(request.raw, reply.raw),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
-    const { RateLimit: item, "RateLimit-Policy": policies } = headers;
-    const hasMore =
+
+    const { RateLimit: limit, "RateLimit-Policy": policies } = headers;
+    const hasOtherFields =
       !decision.allowed || "RateLimit-Limit" in headers || "X-RateLimit-Limit" in headers;
-    if (hasMore || item === undefined || policies === undefined) reply.headers({ ...headers });
-    // The usual fields, in lower case: Fastify's conversion took a tenth of the middleware's time.
-    else reply.header("ratelimit-policy", policies).header("ratelimit", item);
+    if (hasOtherFields || limit === undefined || policies === undefined) {
+      reply.headers({ ...headers });
+    } else {
+      // The usual two fields are set in lower case, because Fastify's conversion took a tenth of the middleware's time.
+      reply.header("ratelimit-policy", policies).header("ratelimit", limit);
+    }
   },
   fingerprint: (request) => fingerprintOf(request.raw),
 };
 
-const trustByServer = new WeakMap<object, boolean>();
+/** Fastify finds the address itself, by its option `trustProxy`. The other facts serve warnings about that option. */
+function clientIp(request: FastifyRequest): string {
+  const address = request.ip;
+  const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
+  const isPeerAddress = address === request.raw.socket?.remoteAddress;
 
-function trustsAll(request: FastifyRequest): boolean {
-  if (!trustByServer.has(request.server))
-    trustByServer.set(request.server, trustsEach(request, Array(17).fill("192.0.2.2")));
-  return trustByServer.get(request.server)!;
+  return clientKey(request, {
+    address,
+    trustsAll: isForwarded && trustsEverybody(request),
+    // `ips` lists the peer, and then the hops that Fastify accepted.
+    ignoresProxy: isForwarded && isPeerAddress && (request.ips?.length ?? 1) === 1,
+    isProxy: () => trustsEach(request, request.ips ?? []),
+    example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
+  });
 }
 
-/** Fastify does not expose `trustProxy`. So this reads `ip` of a made-up request through these hops, nearest first. */
-function trustsEach(request: FastifyRequest, [remoteAddress, ...hops]: string[]): boolean {
-  const headers = { "x-forwarded-for": ["client", ...hops.reverse()].join() };
-  return Reflect.get(request, "ip", { raw: { socket: { remoteAddress }, headers } }) === "client";
+/** No real setup has this many proxies, or one at this address, which is reserved for documentation. */
+const IMPLAUSIBLE_HOPS = 17;
+const IMPLAUSIBLE_PROXY = "192.0.2.2";
+
+const trustsEverybodyByServer = new WeakMap<object, boolean>();
+
+function trustsEverybody(request: FastifyRequest): boolean {
+  return trustsEverybodyByServer.get(request.server) ?? probeTrust(request);
+}
+
+function probeTrust(request: FastifyRequest): boolean {
+  const trustsAll = trustsEach(request, Array(IMPLAUSIBLE_HOPS).fill(IMPLAUSIBLE_PROXY));
+  trustsEverybodyByServer.set(request.server, trustsAll);
+  return trustsAll;
+}
+
+/**
+ * Whether Fastify trusts a whole chain of proxies, the nearest first. It does not expose `trustProxy`, so we run its
+ * getter `ip` on a made-up request that came through them. Only if it trusts them all does it reach the client.
+ */
+function trustsEach(request: FastifyRequest, [peer, ...fartherHops]: string[]): boolean {
+  const headers = { "x-forwarded-for": ["client", ...fartherHops.reverse()].join() };
+  const madeUpRequest = { raw: { socket: { remoteAddress: peer }, headers } };
+  return Reflect.get(request, "ip", madeUpRequest) === "client";
 }

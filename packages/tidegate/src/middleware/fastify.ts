@@ -5,7 +5,8 @@ import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
-import { follow, Guard } from "./core/guard.ts";
+import { Guard } from "./core/guard.ts";
+import { followResult } from "./core/guard-result.ts";
 import { reportOnce, type Warn } from "./core/misuse.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
@@ -78,17 +79,26 @@ export function rateLimit<Name extends string>(
     rejectUseAsHook(app);
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
 
-    // Checks the options of each route at start.
-    app.addHook("onRoute", ({ config }) => void hookOf(config?.tidegate));
+    // Create the hook of each route as it is added, so that mistakes in its options show at start.
+    app.addHook("onRoute", ({ config }) => {
+      hookOf(config?.tidegate);
+    });
 
     const configOf = createConfigReader();
     const limit: Hook = (request, reply, done) => {
       const limitRoute = hookOf(configOf(request)?.tidegate);
-      if (limitRoute === undefined) done();
-      else limitRoute(request, reply, done);
+      if (limitRoute === undefined) {
+        done();
+      } else {
+        limitRoute(request, reply, done);
+      }
     };
-    if (hook === "onRequest") app.addHook(hook, limit);
-    else addAfterRouteHooks(app, { hook, limit, warn: defaults.onWarning ?? emitWarning });
+
+    if (hook === "onRequest") {
+      app.addHook(hook, limit);
+    } else {
+      addAfterRouteHooks(app, { hook, limit, warn: defaults.onWarning ?? emitWarning });
+    }
     ready();
   };
 
@@ -108,7 +118,7 @@ export function rateLimit<Name extends string>(
  */
 export function limitRequests(options: ShortForm<PluginOptions>): FastifyPluginCallback {
   rejectInstance("limitRequests", options);
-  return rateLimit(toLongForm(options, [...FASTIFY.options, "hook"]));
+  return rateLimit(toLongForm(options, [...FASTIFY.extraOptions, "hook"]));
 }
 
 /**
@@ -124,9 +134,8 @@ export function rateLimitHook<Name extends string>(
   const guard = new Guard(FASTIFY, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return function rateLimited(request, reply, done) {
-    follow(guard.decide(request, reply), done, (decision) =>
-      onDenied(request, reply, decision, done),
-    );
+    const result = guard.decide(request, reply);
+    followResult(result, done, (decision) => onDenied(request, reply, decision, done));
   };
 }
 
@@ -213,13 +222,20 @@ type RouteConfig = FastifyRequest["routeOptions"]["config"];
  * request shows under which symbol Fastify keeps the route. If no symbol matches, the getter is used.
  */
 function createConfigReader(): (request: FastifyRequest) => RouteConfig | undefined {
-  let route: symbol | undefined;
+  let routeSymbol: symbol | undefined;
+
   return (request) => {
-    const hidden = request as unknown as Record<symbol, { config: RouteConfig } | undefined>;
-    if (route !== undefined) return (hidden[route] ?? request.routeOptions).config;
+    const internals = request as unknown as Record<symbol, { config: RouteConfig } | undefined>;
+    if (routeSymbol !== undefined) {
+      const route = internals[routeSymbol] ?? request.routeOptions;
+      return route.config;
+    }
+
     const { config } = request.routeOptions;
-    route =
-      config && Object.getOwnPropertySymbols(request).find((key) => hidden[key]?.config === config);
+    if (config) {
+      const symbols = Object.getOwnPropertySymbols(request);
+      routeSymbol = symbols.find((symbol) => internals[symbol]?.config === config);
+    }
     return config;
   };
 }

@@ -2,7 +2,7 @@
 
 import { requireFunction } from "./core/options/options.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
-import { WEB } from "./core/web/web-exchange.ts";
+import { WEB } from "./core/web/web-framework.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
 /**
@@ -32,5 +32,5 @@ export function limitRequests<Input extends Request, Rest extends unknown[]>(
   options: ShortForm<RateLimitOptions<string, Input, Rest>>,
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   requireFunction("handler", handler);
-  return withRateLimit(handler, toLongForm(options, WEB.options));
+  return withRateLimit(handler, toLongForm(options, WEB.extraOptions));
 }

@@ -4,6 +4,7 @@ import {
   type Deadline,
   Metadata,
   ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
   type ServerInterceptor,
   status,
 } from "@grpc/grpc-js";
@@ -14,16 +15,21 @@ import { sharedByCopies } from "../platform/shared-by-copies.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
-import { headersOf } from "./core/guard.ts";
 import { HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
 import {
   createNamedRoutes,
   type Defaults,
   type RouteOverride,
 } from "./core/options/route-options.ts";
-import { type CallGuardOptions, createCallGuard, type Denial } from "./core/sockets/call-guard.ts";
+import {
+  type CallGuard,
+  type CallGuardOptions,
+  createCallGuard,
+  type Denial,
+  type Denied,
+} from "./core/sockets/call-guard.ts";
 import { retryInfoTrailers } from "./core/sockets/grpc-retry-info.ts";
-import { lastDecision } from "./core/visit.ts";
+import { headersOf, lastDecision } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
@@ -61,9 +67,15 @@ export interface RateLimitOptions<Name extends string = string>
   readonly methods?: Readonly<Record<string, RouteOverride<MethodOptions<NoInfer<Name>>>>>;
 }
 
-const CODES = { 429: status.RESOURCE_EXHAUSTED, 500: status.INTERNAL, 503: status.UNAVAILABLE };
+const CODE_BY_HTTP_STATUS = {
+  429: status.RESOURCE_EXHAUSTED,
+  500: status.INTERNAL,
+  503: status.UNAVAILABLE,
+};
 
-/** The metadata is the only object that all interceptors and the handler share. */
+const METHOD_PATH = /^\/[^/]+\/[^/]+$/;
+
+/** The calls in progress, by their metadata. That is the only object that all interceptors and the handler share. */
 const calls = sharedByCopies("grpcCalls", () => new WeakMap<Metadata, GrpcCall>());
 
 /**
@@ -75,55 +87,91 @@ const calls = sharedByCopies("grpcCalls", () => new WeakMap<Metadata, GrpcCall>(
  */
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): ServerInterceptor {
   // An older server would ignore its option `interceptors`, and limit nothing.
-  if (ServerInterceptingCall === undefined)
-    throw new TidegateError(
-      "INVALID_OPTION",
-      "tidegate/grpc needs @grpc/grpc-js 1.10 or later; upgrade it",
-    );
+  if (ServerInterceptingCall === undefined) {
+    const message = "tidegate/grpc needs @grpc/grpc-js 1.10 or later; upgrade it";
+    throw new TidegateError("INVALID_OPTION", message);
+  }
+
   const { methods, ...defaults } = { ...options };
-  const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
-  if (wrong !== undefined)
-    throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
-  const guardOf = createNamedRoutes(defaults, methods, (routeOptions: MethodOptions) =>
-    createCallGuard(routeOptions, clientIp, (result) => Number.isInteger(Object(result).code), {
+  const invalidPath = Object.keys(methods ?? {}).find((path) => !METHOD_PATH.test(path));
+  if (invalidPath !== undefined) {
+    throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', invalidPath);
+  }
+
+  const guardOf = createNamedRoutes(defaults, methods, (methodOptions: MethodOptions) =>
+    createCallGuard(methodOptions, {
+      clientIp,
+      isAnswer: (result) => Number.isInteger(Object(result).code),
       extraOptions: HEADER_OPTIONS,
     }),
   );
+
   return ({ path }, transport) => {
     const decide = guardOf(path);
     if (decide === undefined) return new ServerInterceptingCall(transport);
-    const exchange = new ManualExchange<CallOutcome>();
-    let call: GrpcCall | undefined;
-    const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
-      call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
-      calls.set(metadata, call);
-      const verdict = await decide(call, exchange);
-      if (verdict === "proceed") next(metadata);
-      else if (verdict !== "gone") {
-        const { denial, answer = { code: CODES[denial.status], details: denial.detail } } = verdict;
-        const trailers = new Metadata();
-        trailers.set("grpc-retry-pushback-ms", String(pushbackMs(denial, transport.getDeadline())));
-        if (denial.retryAfterMs !== null)
-          for (const [name, bytes] of Object.entries(
-            retryInfoTrailers(answer, denial.retryAfterMs),
-          ))
-            trailers.set(name, Buffer.from(bytes));
-        intercepted.sendStatus({ ...answer, metadata: trailers });
-      }
-    };
-    const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
-    const intercepted = new ServerInterceptingCall(transport, {
-      start: (next) => next({ onReceiveMetadata, onCancel }),
-      sendStatus(result, next) {
-        const metadata = result.metadata?.clone() ?? new Metadata();
-        for (const [name, value] of Object.entries(headersOf(call ?? {})))
-          if (name !== "Cache-Control") metadata.set(name, value);
-        exchange.end({ sent: true, code: result.code });
-        next({ ...result, metadata });
-      },
-    });
-    return intercepted;
+    return interceptCall(path, transport, decide);
   };
+}
+
+/** Decides a call when its metadata arrives. The handler starts only if we pass that metadata on. */
+function interceptCall(
+  path: string,
+  transport: ServerInterceptingCallInterface,
+  decide: CallGuard<GrpcCall, CallAnswer, CallOutcome>,
+): ServerInterceptingCall {
+  // The exchange ends with the call, which releases its concurrency permit.
+  const exchange = new ManualExchange<CallOutcome>();
+  const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
+  let call: GrpcCall | undefined;
+
+  const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
+    call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
+    calls.set(metadata, call);
+
+    const verdict = await decide(call, exchange);
+    if (verdict === "proceed") {
+      next(metadata);
+    } else if (verdict !== "gone") {
+      intercepted.sendStatus(denialStatus(verdict, transport.getDeadline()));
+    }
+  };
+
+  const intercepted = new ServerInterceptingCall(transport, {
+    start: (next) => next({ onReceiveMetadata, onCancel }),
+    sendStatus(result, next) {
+      const trailers = result.metadata?.clone() ?? new Metadata();
+      if (call !== undefined) addRateLimitTrailers(trailers, call);
+
+      exchange.end({ sent: true, code: result.code });
+      next({ ...result, metadata: trailers });
+    },
+  });
+  return intercepted;
+}
+
+function addRateLimitTrailers(trailers: Metadata, call: GrpcCall): void {
+  for (const [name, value] of Object.entries(headersOf(call))) {
+    if (name !== "Cache-Control") trailers.set(name, value);
+  }
+}
+
+/** Returns the status of a denied call, with trailers that tell the client when to retry. */
+function denialStatus(
+  { denial, answer: customAnswer }: Denied<CallAnswer>,
+  deadline: Deadline,
+): CallAnswer & { metadata: Metadata } {
+  const answer = customAnswer ?? {
+    code: CODE_BY_HTTP_STATUS[denial.status],
+    details: denial.detail,
+  };
+
+  const trailers = new Metadata();
+  trailers.set("grpc-retry-pushback-ms", String(pushbackMs(denial, deadline)));
+  if (denial.retryAfterMs !== null) {
+    const retryInfo = retryInfoTrailers(answer, denial.retryAfterMs);
+    for (const [name, bytes] of Object.entries(retryInfo)) trailers.set(name, Buffer.from(bytes));
+  }
+  return { ...answer, metadata: trailers };
 }
 
 /**
@@ -143,11 +191,8 @@ function pushbackMs({ retryAfterMs }: Denial, deadline: Deadline): number {
  */
 export function clientIp(call: GrpcCall): string {
   // grpc-js appends the port to an IPv6 address without brackets.
-  return forwardedKey(
-    call,
-    call.peer.replace(/:\d+$/, ""),
-    call.metadata.get("x-forwarded-for").join(),
-  );
+  const address = call.peer.replace(/:\d+$/, "");
+  return forwardedKey(call, address, call.metadata.get("x-forwarded-for").join());
 }
 
 /**
@@ -157,5 +202,6 @@ export function clientIp(call: GrpcCall): string {
  *   reply(null, { remaining: decisionOf(call)?.remaining });
  */
 export function decisionOf({ metadata }: { readonly metadata: Metadata }): Decision | undefined {
-  return lastDecision(calls.get(metadata) ?? {});
+  const call = calls.get(metadata);
+  return call === undefined ? undefined : lastDecision(call);
 }

@@ -3,20 +3,15 @@
 import type { Context, MiddlewareHandler, Next } from "hono";
 import type { Decision } from "../decisions/decision.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
-import { type Framework, Guard, headersOf } from "./core/guard.ts";
+import type { Framework } from "./core/framework.ts";
+import { Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
-import {
-  CLIENT_GONE,
-  denialResponse,
-  fingerprintOf,
-  WEB,
-  WebExchange,
-  type WebOutcome,
-  webKey,
-  withHeaders,
-} from "./core/web/web-exchange.ts";
+import { headersOf } from "./core/visit.ts";
+import { webKey } from "./core/web/web-client.ts";
+import { CLIENT_GONE, WebExchange, type WebOutcome } from "./core/web/web-exchange.ts";
+import { denialResponse, fingerprintOf, WEB, withHeaders } from "./core/web/web-framework.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
@@ -53,7 +48,8 @@ const HONO: Framework<Context, WebExchange> = {
   fingerprint: (c) => fingerprintOf(c.req.raw),
 };
 
-const addresses = sharedByCopies("honoAddresses", () => new WeakMap<Context, () => unknown>());
+/** The option `ip` for each request in progress, so that `clientIp(c)` can call it. */
+const ipFunctions = sharedByCopies("honoAddresses", () => new WeakMap<Context, () => unknown>());
 
 /**
  * Creates a middleware that limits requests and sets `c.var.rateLimit`. Call it once, at start. A denial is a 429 or
@@ -65,27 +61,29 @@ const addresses = sharedByCopies("honoAddresses", () => new WeakMap<Context, () 
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): MiddlewareHandler {
   const guard = new Guard(HONO, options);
   const { ip, onDenied } = options;
+
   return async function rateLimited(c, next) {
-    if (ip !== undefined) addresses.set(c, () => ip(c));
+    if (ip !== undefined) ipFunctions.set(c, () => ip(c));
+
+    // The exchange ends when the response has been sent, which releases a concurrency permit.
     const exchange = new WebExchange(c.req.raw, () => findWorkerContext(c));
     try {
-      const verdict = await guard.decide(c, exchange);
-      if (verdict === "proceed") await next();
-      else if (verdict === "gone") c.res = new Response(null, { status: CLIENT_GONE });
-      else {
-        const answer = await onDenied?.(c, verdict, next);
-        // newResponse() keeps the headers of earlier middlewares.
-        const denial = answer ?? denialResponse(c.req.raw, verdict);
-        if (!c.finalized) c.res = answer ?? c.newResponse(denial.body, denial);
+      const result = await guard.decide(c, exchange);
+      if (result === "proceed") {
+        await next();
+      } else if (result === "gone") {
+        c.res = new Response(null, { status: CLIENT_GONE });
+      } else {
+        const answer = await onDenied?.(c, result, next);
+        // If `onDenied` has called `next()`, the handler has already set the response.
+        if (!c.finalized) c.res = answer ?? createDenial(c, result);
       }
-      const response = await exchange.until(withHeaders(c.res, headersOf(c)));
-      if (response === c.res) return;
-      // Otherwise Hono copies the new response, and its body loses its length.
-      c.res = undefined;
-      c.res = response;
+
+      const response = await exchange.endAfter(withHeaders(c.res, headersOf(c)));
+      replaceResponse(c, response);
     } catch (error) {
       exchange.end({ status: 500, sent: true });
-      // For the response of app.onError.
+      // The response of app.onError gets our headers too.
       for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
       throw error;
     }
@@ -100,9 +98,24 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * app.use(limitRequests({ limit: 100, window: "1m" }));
  */
 export function limitRequests(options: ShortForm<RateLimitOptions>): MiddlewareHandler {
-  return rateLimit(toLongForm(options, HONO.options));
+  return rateLimit(toLongForm(options, HONO.extraOptions));
 }
 
+function createDenial(c: Context, decision: Decision): Response {
+  const denial = denialResponse(c.req.raw, decision);
+  // newResponse() keeps the headers of earlier middlewares.
+  return c.newResponse(denial.body, denial);
+}
+
+function replaceResponse(c: Context, response: Response): void {
+  if (response === c.res) return;
+
+  // Clear the old response first. Otherwise Hono copies the new one to merge them, and its body loses its length.
+  c.res = undefined;
+  c.res = response;
+}
+
+/** Returns the execution context in Cloudflare Workers. */
 function findWorkerContext(c: Context): unknown {
   try {
     return c.executionCtx;
@@ -123,6 +136,6 @@ export function clientIp(c: Context): string {
   return webKey(c, {
     request: c.req.raw,
     server: c.env?.server ?? c.env,
-    ip: addresses.get(c),
+    ip: ipFunctions.get(c),
   });
 }

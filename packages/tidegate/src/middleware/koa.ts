@@ -3,7 +3,8 @@
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decisions/decision.ts";
 import { clientKey, forwardedKey } from "./core/client-key.ts";
-import { type Framework, Guard, headersOf } from "./core/guard.ts";
+import type { Framework } from "./core/framework.ts";
+import { Guard } from "./core/guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
 import {
   type CommonOptions,
@@ -14,7 +15,7 @@ import {
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
-import { visitOf } from "./core/visit.ts";
+import { headersOf, visitOf } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { RequestLimit, ShortForm } from "./core/options/short-form.ts";
@@ -30,8 +31,9 @@ export interface RateLimitOptions<Name extends string = string>
   readonly refundWhen?: RefundWhen<(ctx: Context) => boolean, Name>;
 }
 
+/** Koa's context has both the request and the response, so there is no separate response object. */
 const KOA: Framework<Context, undefined> = {
-  options: [...HEADER_OPTIONS, "trustProxy"],
+  extraOptions: [...HEADER_OPTIONS, "trustProxy"],
   clientIp,
   exchange: (ctx) => watchExchange(ctx.req, ctx.res),
   publish(ctx, _response, decision, headers) {
@@ -53,11 +55,18 @@ export function rateLimit<Name extends string>(
 ): Middleware<{ rateLimit?: Decision }> {
   const guard = new Guard(KOA, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
+
   return async function rateLimited(ctx, next) {
-    const verdict = await guard.decide(ctx, undefined);
+    const result = await guard.decide(ctx, undefined);
+    // The client has disconnected, so there is nobody to answer.
+    if (result === "gone") return;
+
     try {
-      if (verdict === "proceed") await next();
-      else if (verdict !== "gone") await onDenied(ctx, verdict, next);
+      if (result === "proceed") {
+        await next();
+      } else {
+        await onDenied(ctx, result, next);
+      }
     } catch (error) {
       restoreHeadersAtEnd(ctx);
       throw error;
@@ -75,10 +84,13 @@ export function rateLimit<Name extends string>(
 export function limitRequests(
   options: ShortForm<RateLimitOptions>,
 ): Middleware<{ rateLimit?: Decision }> {
-  return rateLimit(toLongForm(options, KOA.options));
+  return rateLimit(toLongForm(options, KOA.extraOptions));
 }
 
-/** Koa's error handler removes all headers. `error.headers` would survive, but requests may share one error. */
+/**
+ * Koa's error handler removes all headers, so we set ours again just before the response ends. It would keep those in
+ * `error.headers`, but several requests may share one error object.
+ */
 function restoreHeadersAtEnd(ctx: Context): void {
   const { res } = ctx;
   const { end } = res;
@@ -97,8 +109,11 @@ function restoreHeadersAtEnd(ctx: Context): void {
  * app.use(rateLimit({ limiter, policy: "api", key: (ctx) => `${clientIp(ctx)} ${ctx.method}` }));
  */
 export function clientIp(ctx: Context): string {
-  if (visitOf(ctx)?.settings.trustProxy)
+  if (visitOf(ctx)?.settings.trustProxy) {
     return forwardedKey(ctx, ctx.socket.remoteAddress, ctx.headers["x-forwarded-for"]);
+  }
+
+  // Koa finds the address itself. The other facts serve warnings about its options.
   const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;
   return clientKey(ctx, {
     address: ctx.ip,

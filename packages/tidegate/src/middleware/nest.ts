@@ -1,4 +1,7 @@
 // "tidegate/nest": a module, a guard and a decorator for NestJS, on Express or Fastify.
+//
+// The module builds one provider, LIMITS, which has a limit for each route. RateLimitGuard only forwards to it.
+// Node runs this file without a compiler, so decorators are applied by plain calls.
 
 import {
   type ArgumentsHost,
@@ -11,21 +14,17 @@ import {
   HttpException,
   Inject,
   type ModuleMetadata,
+  type Provider,
   SetMetadata,
-  type Type,
 } from "@nestjs/common";
-import {
-  APP_GUARD,
-  ApplicationConfig,
-  MetadataScanner,
-  ModulesContainer,
-  Reflector,
-} from "@nestjs/core";
+import { APP_GUARD, ApplicationConfig, ModulesContainer, Reflector } from "@nestjs/core";
 import type { Decision } from "../decisions/decision.ts";
 import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
-import { type Framework, Guard, PROCEED } from "./core/guard.ts";
-import { reportOnce, type Warn } from "./core/misuse.ts";
+import type { Framework } from "./core/framework.ts";
+import { Guard } from "./core/guard.ts";
+import { PROCEED } from "./core/guard-result.ts";
+import { reportOnce } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
@@ -34,6 +33,12 @@ import { denialProblem } from "./core/response/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
+import {
+  type Controllers,
+  findControllers,
+  ROUTE_OPTIONS,
+  reportMissingGuards,
+} from "./nest-controllers.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
@@ -67,12 +72,8 @@ export interface GuardPlacement {
   readonly globalGuard?: boolean;
 }
 
-const ROUTE = "tidegate:route";
+/** The injection token of the provider that decides the requests. */
 const LIMITS = "tidegate:limits";
-
-/** The keys of the metadata that Nest writes for `@UseGuards()`, and for a route such as `@Get()`. */
-const NEST_GUARDS = "__guards__";
-const NEST_PATH = "path";
 
 /**
  * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
@@ -85,7 +86,7 @@ const NEST_PATH = "path";
 export function RateLimit<Name extends string = string>(
   options: RouteOverride<RateLimitOptions<Name>>,
 ): CustomDecorator {
-  return SetMetadata(ROUTE, options);
+  return SetMetadata(ROUTE_OPTIONS, options);
 }
 
 /**
@@ -107,10 +108,9 @@ export class RateLimitGuard implements CanActivate {
     return (await this.#limits.canActivate(context)) === true;
   }
 }
-// Node runs this file without a compiler, so it cannot use the syntax of decorators.
 Inject(LIMITS)(RateLimitGuard, undefined, 0);
 
-/** The denial of a request for a page. */
+/** The denial of a browser's request. Nest would render it as JSON, so PageFilter answers it with HTML. */
 class PageException extends HttpException {}
 
 class PageFilter {
@@ -150,7 +150,8 @@ export class RateLimitModule {
   ): DynamicModule {
     validateOptions("forRootAsync", options, ["imports", "inject", "useFactory", "globalGuard"]);
     const { imports = [], inject = [], useFactory, globalGuard = true } = options;
-    const limits: FactoryProvider = {
+
+    const limitsProvider: FactoryProvider = {
       provide: LIMITS,
       inject: [ModulesContainer, ApplicationConfig, ...inject],
       async useFactory(modules, config: ApplicationConfig, ...injected) {
@@ -161,19 +162,19 @@ export class RateLimitModule {
         const controllers = findControllers(modules);
         return {
           ...createLimits(defaults, controllers),
-          // Only then are the application's own global guards known, which may include ours.
+          // Only at this point has the application added its own global guards, which may include ours.
           onApplicationBootstrap() {
-            if (globalGuard) return;
-            const warn = defaults.onWarning ?? emitWarning;
-            reportMissingGuards(controllers, config.getGlobalGuards(), warn);
+            if (globalGuard || config.getGlobalGuards().some(isRateLimitGuard)) return;
+            reportMissingGuards(controllers, isRateLimitGuard, defaults.onWarning ?? emitWarning);
           },
         };
       },
     };
-    const guards = validateFlag("globalGuard", globalGuard)
-      ? [{ provide: APP_GUARD, useExisting: RateLimitGuard }]
-      : [];
-    const providers = [limits, RateLimitGuard, ...guards];
+
+    const providers: Provider[] = [limitsProvider, RateLimitGuard];
+    if (validateFlag("globalGuard", globalGuard)) {
+      providers.push({ provide: APP_GUARD, useExisting: RateLimitGuard });
+    }
     return {
       module: RateLimitModule,
       global: true,
@@ -206,53 +207,11 @@ function platformOf(request: object): Framework<PlatformObject, PlatformObject> 
 }
 
 const NEST: Framework<object, unknown> = {
-  options: HEADER_OPTIONS,
+  extraOptions: HEADER_OPTIONS,
   clientIp,
   exchange: (request, response) => platformOf(request).exchange(request, response),
   publish: (request, ...rest) => platformOf(request).publish!(request, ...rest),
 };
-
-/** The classes of all controllers, each with its methods. */
-type Controllers = readonly { readonly controller: Type; readonly methods: readonly Method[] }[];
-type Method = () => unknown;
-
-function findControllers(modules: ModulesContainer): Controllers {
-  const wrappers = [...modules.values()].flatMap(({ controllers }) => [...controllers.values()]);
-  return wrappers.map(({ metatype }) => {
-    const controller = metatype as Type;
-    const names = new MetadataScanner().getAllMethodNames(controller.prototype);
-    return { controller, methods: names.map((name) => controller.prototype[name]) };
-  });
-}
-
-/** With `globalGuard: false`, neither `@RateLimit()` nor the module has an effect on a route that lacks the guard. */
-function reportMissingGuards(controllers: Controllers, globalGuards: unknown[], warn: Warn): void {
-  if (globalGuards.some(isRateLimitGuard)) return;
-
-  const reflector = new Reflector();
-  const hasGuard = (target: Type | Method) =>
-    reflector.get<unknown[] | undefined>(NEST_GUARDS, target)?.some(isRateLimitGuard);
-  const unguarded: string[] = [];
-  let isGuardUsed = false;
-  for (const { controller, methods } of controllers) {
-    const routes = methods.filter((method) => reflector.get(NEST_PATH, method) !== undefined);
-    for (const route of routes) {
-      if (hasGuard(route) || hasGuard(controller)) {
-        isGuardUsed = true;
-      } else if (reflector.getAllAndOverride(ROUTE, [route, controller])) {
-        unguarded.push(`${controller.name}.${route.name}`);
-      }
-    }
-  }
-  if (isGuardUsed && unguarded.length === 0) return;
-
-  const problem =
-    unguarded.length > 0
-      ? `These routes have @RateLimit(), but no limit: ${unguarded.join(", ")}.`
-      : "No route has a limit.";
-  const message = `${problem} With globalGuard: false, each route or its controller needs @UseGuards(RateLimitGuard).`;
-  reportOnce(warn, "TIDEGATE_GUARD_MISSING", message, problem);
-}
 
 /** Nest takes a guard as a class or as an instance. */
 function isRateLimitGuard(guard: unknown): boolean {
@@ -260,27 +219,30 @@ function isRateLimitGuard(guard: unknown): boolean {
   return guard === RateLimitGuard || instance instanceof RateLimitGuard;
 }
 
+/** Creates the provider LIMITS, which applies the module's options or those of a route's `@RateLimit()`. */
 function createLimits(defaults: ModuleOptions, controllers: Controllers): CanActivate {
-  const limitOf = createRoutes(defaults, createLimit);
+  const limitFor = createRoutes(defaults, createRouteLimit);
   const reflector = new Reflector();
 
-  // Checks the options of each decorator at start.
+  // Create the limit of each decorator now, so that mistakes in its options show at start.
   for (const { controller, methods } of controllers) {
-    for (const target of [controller, ...methods]) limitOf(reflector.get(ROUTE, target));
+    for (const target of [controller, ...methods]) limitFor(reflector.get(ROUTE_OPTIONS, target));
   }
 
   return {
     canActivate(context) {
-      const limit = limitOf(
-        reflector.getAllAndOverride(ROUTE, [context.getHandler(), context.getClass()]),
-      );
+      const targets = [context.getHandler(), context.getClass()];
+      const limit = limitFor(reflector.getAllAndOverride(ROUTE_OPTIONS, targets));
       return limit?.(context) ?? true;
     },
   };
 }
 
-function createLimit(options: RateLimitOptions): (context: ExecutionContext) => Promise<boolean> {
+function createRouteLimit(
+  options: RateLimitOptions,
+): (context: ExecutionContext) => Promise<boolean> {
   const guard = new Guard(NEST, options);
+
   return async (context) => {
     const type = context.getType();
     if (type !== "http") {
@@ -290,13 +252,23 @@ function createLimit(options: RateLimitOptions): (context: ExecutionContext) => 
       reportOnce(options.onWarning ?? emitWarning, "TIDEGATE_NOT_HTTP", message, type);
       return true;
     }
+
     const [request, response] = context.getArgs();
-    const verdict = await guard.decide(request, response);
-    if (typeof verdict === "string") return verdict === "proceed";
-    if ((await options.onDenied?.(request, verdict, () => PROCEED)) === PROCEED) return true;
-    // No Content-Type: an exception filter may replace the body.
-    const problem = denialProblem(verdict);
-    const Exception = wantsPage(request.headers?.accept) ? PageException : HttpException;
-    throw Object.assign(new Exception(problem, problem.status), { message: problem.detail });
+    const result = await guard.decide(request, response);
+    if (result === "proceed") return true;
+    if (result === "gone") return false;
+
+    const choice = await options.onDenied?.(request, result, () => PROCEED);
+    if (choice === PROCEED) return true;
+    throw denialException(result, request.headers?.accept);
   };
+}
+
+/** We set no Content-Type for it, because an exception filter of the application may replace the body. */
+function denialException(decision: Decision, accept: string | undefined): HttpException {
+  const problem = denialProblem(decision);
+  const Exception = wantsPage(accept) ? PageException : HttpException;
+  const exception = new Exception(problem, problem.status);
+  exception.message = problem.detail;
+  return exception;
 }

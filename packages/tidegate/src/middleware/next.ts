@@ -3,7 +3,7 @@
 import { TidegateError } from "../errors.ts";
 import { requireFunction } from "./core/options/options.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
-import { WEB } from "./core/web/web-exchange.ts";
+import { WEB } from "./core/web/web-framework.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web/web-handler.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
@@ -24,18 +24,26 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
   options: RateLimitOptions<Name, Input, Rest>,
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   requireFunction("handler", handler);
+
   const limited = limitHandler<Input, Rest>(async (request, rest, exchange) => {
     try {
       const response = await handler(request, ...rest);
-      if (!exchange.isWatched || !passesOn(response)) return response;
-      throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
+      // The exchange is watched if a concurrency permit or a refund waits for the end of the response.
+      if (exchange.isWatched && passesRequestOn(response)) {
+        throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
+      }
+      return response;
     } catch (error) {
-      exchange.end({ status: statusOf(error), sent: true });
+      exchange.end({ status: statusOfThrown(error), sent: true });
       throw error;
     }
   }, options);
-  if (options.key || options.ip || options.trustProxy) return limited;
-  throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
+
+  const canIdentifyCaller = options.key || options.ip || options.trustProxy;
+  if (!canIdentifyCaller) {
+    throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
+  }
+  return limited;
 }
 
 /**
@@ -50,11 +58,11 @@ export function limitRequests<Input extends Request, Rest extends unknown[]>(
   options: ShortForm<RateLimitOptions<string, Input, Rest>>,
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   requireFunction("handler", handler);
-  return withRateLimit(handler, toLongForm(options, WEB.options));
+  return withRateLimit(handler, toLongForm(options, WEB.extraOptions));
 }
 
 /** Whether a proxy has returned nothing, NextResponse.next() or NextResponse.rewrite(). */
-function passesOn(response: Response | undefined): boolean {
+function passesRequestOn(response: Response | undefined): boolean {
   return (
     !response ||
     response.headers.has("x-middleware-next") ||
@@ -62,10 +70,16 @@ function passesOn(response: Response | undefined): boolean {
   );
 }
 
-/** redirect() and notFound() throw. They are no server errors, and must not be refunded as such. */
-function statusOf(error: unknown): number {
+/**
+ * redirect() and notFound() work by throwing. They are no server errors, and must not be refunded as such. Their status
+ * is at the end of the error's `digest`, as in "NEXT_REDIRECT;replace;/login;307;".
+ */
+function statusOfThrown(error: unknown): number {
   const digest = String((error as { digest?: unknown } | undefined)?.digest);
-  return digest === "NEXT_NOT_FOUND" ? 404 : Number(/^NEXT_.*;(\d{3});?$/.exec(digest)?.[1] ?? 500);
+  if (digest === "NEXT_NOT_FOUND") return 404;
+
+  const status = /^NEXT_.*;(\d{3});?$/.exec(digest)?.[1];
+  return status === undefined ? 500 : Number(status);
 }
 
 const NO_ADDRESS =

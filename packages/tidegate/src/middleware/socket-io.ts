@@ -9,7 +9,12 @@ import {
   type Defaults,
   type RouteOverride,
 } from "./core/options/route-options.ts";
-import { type CallGuardOptions, createCallGuard, requireJson } from "./core/sockets/call-guard.ts";
+import {
+  type CallGuardOptions,
+  createCallGuard,
+  type Denied,
+  requireJson,
+} from "./core/sockets/call-guard.ts";
 import { Inbox } from "./core/sockets/inbox.ts";
 import { lastDecision } from "./core/visit.ts";
 
@@ -54,8 +59,14 @@ export interface MessageOptions<Name extends string = string> extends Defaults<E
   readonly events?: Readonly<Record<string, RouteOverride<EventOptions<NoInfer<Name>>>>>;
 }
 
+/** The callback with which a handler answers an event. It is the last argument of the event. */
+type Acknowledge = (...answers: unknown[]) => void;
+
 /** A client with so many unsent packets does not read, and gets no more denials. */
-const MAX_UNSENT = 10_000;
+const MAX_UNSENT_PACKETS = 10_000;
+
+/** The acknowledgements that we added although the client asked for none. Their answers do not reach the client. */
+const unrequested = new WeakSet<Acknowledge>();
 
 /**
  * Limits new connections: `io.use(limitConnections(options))`. A denied client receives "connect_error" with a Denial
@@ -67,26 +78,34 @@ const MAX_UNSENT = 10_000;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): (socket: Socket, next: (error?: Error) => void) => void {
-  const decide = createCallGuard<Socket, object | string, RequestOutcome>(
-    options,
+  const decide = createCallGuard<Socket, object | string, RequestOutcome>(options, {
     clientIp,
     isAnswer,
-  );
+  });
+
   return async (socket, next) => {
+    // The exchange ends with the socket, which releases its concurrency permit.
     const exchange = new ManualExchange();
-    const end = (sent: boolean) => {
+    const end = (outcome: RequestOutcome) => {
       socket.conn.off("close", abandon);
-      exchange.end({ sent });
+      exchange.end(outcome);
     };
-    // A socket that never connects emits no "disconnect".
-    const abandon = () => end(false);
+    const abandon = () => end({ sent: false });
+
+    // A socket that never connects emits no "disconnect", so watch the underlying connection too.
     socket.conn.once("close", abandon);
-    socket.once("disconnect", () => end(true));
+    socket.once("disconnect", () => end({ sent: true }));
     if (socket.conn.readyState === "closed") abandon();
+
     const verdict = await decide(socket, exchange);
-    if (verdict !== "proceed" || !exchange.isWatched) abandon();
-    if (verdict === "proceed") next();
-    else if (verdict !== "gone") {
+
+    // The connection may outlive this socket, so remove our listener unless a permit or a refund needs it.
+    const awaitsDisconnect = verdict === "proceed" && exchange.isWatched;
+    if (!awaitsDisconnect) abandon();
+
+    if (verdict === "proceed") {
+      next();
+    } else if (verdict !== "gone") {
       const { denial, answer } = verdict;
       next(Object.assign(new Error(denial.detail), { data: answer ?? denial }));
     }
@@ -107,54 +126,78 @@ export function limitMessages<Name extends string>(
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
   const guardOf = createNamedRoutes(defaults, events, (routeOptions: EventOptions) =>
-    createCallGuard(routeOptions, clientIp, isAnswer, { hasBacklog: true }),
+    createCallGuard(routeOptions, { clientIp, isAnswer, hasBacklog: true }),
   );
-  return (socket, misplaced?: (error: Error) => void) => {
-    // Socket.IO skips io.use() for a recovered connection.
-    misplaced?.(new Error('limitMessages() belongs in io.on("connection"), not in io.use()'));
+
+  return (socket, nextOfIoUse?: (error: Error) => void) => {
+    // Only io.use() passes a second argument. It is the wrong place, because a recovered connection skips it.
+    nextOfIoUse?.(new Error('limitMessages() belongs in io.on("connection"), not in io.use()'));
+
+    // The inbox keeps the events in order while they are checked.
     const inbox = new Inbox<SocketIoOutcome>({ sent: false });
     socket.once("disconnect", () => inbox.close());
+
     socket.use((packet, next) => {
-      if (!inbox.accepts() || socket.disconnected) return void socket.disconnect(true);
+      if (!inbox.accepts() || socket.disconnected) {
+        socket.disconnect(true);
+        return;
+      }
+
       const [name, ...args] = packet;
-      const event = String(name);
-      const acknowledge = typeof args.at(-1) === "function" ? args.pop() : undefined;
+      const acknowledge = popAcknowledgement(args);
+      const message = { socket, event: String(name), args };
       void inbox.receive(packet, {
-        decide: (exchange) => guardOf(event)?.({ socket, event, args }, exchange) ?? "proceed",
+        decide: (exchange) => guardOf(message.event)?.(message, exchange) ?? "proceed",
         deliver(exchange) {
           if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
           next();
         },
-        deny({ denial, answer }) {
-          if (Reflect.get(socket.conn, "writeBuffer")?.length > MAX_UNSENT) return;
-          const reply = answer ?? { error: denial, event };
-          // Also for null, because the client or the permit of an earlier middleware waits for it.
-          acknowledge?.(reply);
-          if (answer !== null && (acknowledge === undefined || unrequested.has(acknowledge)))
-            socket.emit("rate-limited", reply);
-        },
+        deny: (denied) => sendDenial(message, denied, acknowledge),
       });
     });
   };
 }
 
-/** Accepts null, a string, an array or a plain object. Under Jest, objects may have another `Object.prototype`. */
-function isAnswer(result: unknown): boolean {
-  const isData = Array.isArray(result) || result?.constructor?.name === "Object";
-  return isData ? requireJson(result) : result === null || typeof result === "string";
+function sendDenial(
+  { socket, event }: SocketIoMessage,
+  { denial, answer }: Denied<unknown>,
+  acknowledge: Acknowledge | undefined,
+): void {
+  const unsentPackets = Reflect.get(socket.conn, "writeBuffer")?.length;
+  if (unsentPackets > MAX_UNSENT_PACKETS) return;
+
+  // Acknowledge even if `onDenied` returned null: the client, or the permit of an earlier middleware, waits for it.
+  const reply = answer ?? { error: denial, event };
+  acknowledge?.(reply);
+
+  const hasReachedClient = acknowledge !== undefined && !unrequested.has(acknowledge);
+  if (answer !== null && !hasReachedClient) socket.emit("rate-limited", reply);
 }
 
-/** Acknowledgements that do not reach the client, because it asked for none. */
-const unrequested = new WeakSet<object>();
-
+/** Socket.IO does not report when a handler has finished. So we pass it an acknowledgement that ends the exchange. */
 function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
-  const original = typeof packet.at(-1) === "function" ? packet.pop() : undefined;
-  const acknowledge = (...answers: unknown[]) => {
+  const original = popAcknowledgement(packet);
+  const acknowledge: Acknowledge = (...answers) => {
     exchange.end({ sent: true, answer: answers[0] });
     original?.(...answers);
   };
+
   if (original === undefined || unrequested.has(original)) unrequested.add(acknowledge);
   packet.push(acknowledge);
+}
+
+function popAcknowledgement(args: unknown[]): Acknowledge | undefined {
+  return typeof args.at(-1) === "function" ? (args.pop() as Acknowledge) : undefined;
+}
+
+/** Whether a result of `onDenied` can be sent: null, a string, an array or a plain object. */
+function isAnswer(result: unknown): boolean {
+  if (result === null || typeof result === "string") return true;
+
+  // Compare the constructor by its name, because under Jest, objects may have another `Object.prototype`.
+  const isData = Array.isArray(result) || result?.constructor?.name === "Object";
+  if (isData) requireJson(result);
+  return isData;
 }
 
 /**

@@ -5,17 +5,12 @@ import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decisions/decision.ts";
 import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
-import { headersOf } from "./core/guard.ts";
 import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options/options.ts";
+import { reportError } from "./core/report-error.ts";
 import { PROBLEM_HEADERS } from "./core/response/problem-details.ts";
-import {
-  type CallGuardOptions,
-  createCallGuard,
-  reportError,
-  requireJson,
-} from "./core/sockets/call-guard.ts";
+import { type CallGuardOptions, createCallGuard, requireJson } from "./core/sockets/call-guard.ts";
 import { Inbox } from "./core/sockets/inbox.ts";
-import { lastDecision } from "./core/visit.ts";
+import { headersOf, lastDecision } from "./core/visit.ts";
 
 export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options/options.ts";
@@ -57,7 +52,10 @@ export type MessageOptions<Name extends string = string> = CallGuardOptions<
 >;
 
 /** A client with so many unsent bytes does not read, and gets no more denials. */
-const MAX_UNSENT_BYTES = 1 << 20;
+const MAX_UNSENT_BYTES = 2 ** 20;
+
+/** The close code of WebSocket for a server that is overloaded. */
+const TRY_AGAIN_LATER = 1013;
 
 /**
  * Limits new connections: `new WebSocketServer({ verifyClient: limitConnections(options) })`. A denied upgrade gets a
@@ -69,31 +67,44 @@ const MAX_UNSENT_BYTES = 1 << 20;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): VerifyClientCallbackAsync {
-  const decide = createCallGuard<IncomingMessage, UpgradeAnswer, RequestOutcome>(
-    options,
+  const decide = createCallGuard<IncomingMessage, UpgradeAnswer, RequestOutcome>(options, {
     clientIp,
-    (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
-    { extraOptions: HEADER_OPTIONS },
-  );
+    isAnswer: isUpgradeAnswer,
+    extraOptions: HEADER_OPTIONS,
+  });
+
   return async ({ req }, done) => {
+    // The exchange ends with the connection, which releases its concurrency permit. We also listen for "end", because
+    // before the upgrade, a socket stays half open if its client disconnects.
     const exchange = new ManualExchange();
-    let sent = false;
-    const end = () => exchange.end({ sent });
-    // Before the upgrade, a socket stays half open if its client disconnects.
-    req.socket.once("end", end).once("close", end);
-    if (!req.socket.readable) end();
+    let isDecided = false;
+    const endExchange = () => exchange.end({ sent: isDecided });
+    req.socket.once("end", endExchange).once("close", endExchange);
+    if (!req.socket.readable) endExchange();
+
     const verdict = await decide(req, exchange);
-    sent = true;
-    if (verdict === "proceed") done(true);
-    else if (verdict === "gone") req.socket.destroy();
-    else {
-      const { denial, answer = { status: denial.status, body: denial } } = verdict;
-      done(false, answer.status, JSON.stringify(answer.body), {
-        ...headersOf(req),
-        ...PROBLEM_HEADERS,
-      });
+    isDecided = true;
+
+    if (verdict === "proceed") {
+      done(true);
+    } else if (verdict === "gone") {
+      req.socket.destroy();
+    } else {
+      const { status, body } = verdict.answer ?? {
+        status: verdict.denial.status,
+        body: verdict.denial,
+      };
+      done(false, status, JSON.stringify(body), { ...headersOf(req), ...PROBLEM_HEADERS });
     }
   };
+}
+
+function isUpgradeAnswer(result: unknown): boolean {
+  const answer: Partial<UpgradeAnswer> = Object(result);
+  if (!Number.isInteger(answer.status)) return false;
+
+  requireJson(answer.body);
+  return true;
 }
 
 /**
@@ -109,12 +120,13 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: WebSocket, request: IncomingMessage) => void {
   requireFunction("handler", handler);
-  const decide = createCallGuard<WsMessage, string | Uint8Array | null, WsOutcome>(
-    options,
+  const decide = createCallGuard<WsMessage, string | Uint8Array | null, WsOutcome>(options, {
     clientIp,
-    (result) => result === null || typeof result === "string" || ArrayBuffer.isView(result),
-    { hasBacklog: true },
-  );
+    isAnswer: (result) =>
+      result === null || typeof result === "string" || ArrayBuffer.isView(result),
+    hasBacklog: true,
+  });
+
   async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
     try {
       await handler(message);
@@ -124,17 +136,25 @@ export function limitMessages<Name extends string>(
       await reportError(options, error, message);
     }
   }
+
   return (socket, request) => {
+    // The inbox keeps the messages in order while they are checked.
     const inbox = new Inbox<WsOutcome>({ sent: false, failed: false });
     socket.once("close", () => inbox.close());
+
     socket.on("message", (data, isBinary) => {
-      if (!inbox.accepts()) return socket.close(1013, "Too many messages in progress");
+      if (!inbox.accepts()) {
+        socket.close(TRY_AGAIN_LATER, "Too many messages in progress");
+        return;
+      }
+
       const message = { socket, request, data, isBinary };
       void inbox.receive(data, {
         decide: (exchange) => decide(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
         deny({ denial, answer = JSON.stringify({ error: denial }) }) {
-          if (answer !== null && socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);
+          const isReading = socket.bufferedAmount <= MAX_UNSENT_BYTES;
+          if (answer !== null && isReading) socket.send(answer);
         },
       });
     });

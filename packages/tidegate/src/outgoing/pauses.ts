@@ -4,7 +4,7 @@ import { isPermits } from "../algorithms/dispatch.ts";
 import { untilAborted } from "../calls/abort.ts";
 import type { KeyRequest, Limiter } from "../limiter.ts";
 import { reportOnce } from "../middleware/core/misuse.ts";
-import { reportError } from "../middleware/core/sockets/call-guard.ts";
+import { reportError } from "../middleware/core/report-error.ts";
 import { parseDurationWithUnit } from "../options/duration.ts";
 import { optionError } from "../options/options.ts";
 import { setNewest } from "../platform/collections.ts";

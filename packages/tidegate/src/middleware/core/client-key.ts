@@ -1,4 +1,5 @@
-// The client's IP address as a key. Proxy settings that make addresses useless as keys are reported.
+// Derives the default key of a request from the client's IP address. Behind a proxy, that address comes from
+// X-Forwarded-For, which clients can forge. So we warn about proxy settings that trust too much or too little.
 
 import { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
 import { optionError, validateOptions } from "../../options/options.ts";
@@ -11,11 +12,11 @@ import {
   validateTrustProxy,
 } from "../../options/trusted-proxies.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { reportOnce } from "./misuse.ts";
+import { reportOnce, type Warn } from "./misuse.ts";
 import { visitOf } from "./visit.ts";
 
 /** A client as its framework reports it. */
-export interface Client {
+interface Client {
   readonly address: unknown;
   /** Whether the application accepts X-Forwarded-For from everybody. */
   readonly trustsAll: boolean;
@@ -27,68 +28,38 @@ export interface Client {
   readonly example: string;
 }
 
-const DEFAULTS = { ipv6Prefix: DEFAULT_IPV6_PREFIX, warn: emitWarning };
+const DEFAULT_SETTINGS = { ipv6Prefix: DEFAULT_IPV6_PREFIX, warn: emitWarning };
 
 /**
- * Returns the key for a client, by the settings of the middleware that handles `request`.
+ * Returns the key for a client whose address the framework has found. It follows the settings of the middleware that
+ * handles `request`.
  * @throws TidegateError INVALID_REQUEST, field "key", if the address is no IP address.
  */
 export function clientKey(request: object, client: Client): string {
   const visit = visitOf(request);
-  const { ipv6Prefix, warn } = visit?.settings ?? DEFAULTS;
-  const { address, example } = client;
-  if (client.trustsAll) {
-    const message =
-      "The application trusts X-Forwarded-For from everybody, so clients can choose their own IP address and bypass " +
-      `every limit. Trust only your own proxies, as in ${example}.`;
-    reportOnce(warn, "TIDEGATE_TRUST_PROXY_TRUE", message);
-  } else if (client.ignoresProxy) {
-    const message =
-      "A request has an X-Forwarded-For header, but did not come from a trusted proxy. If this application is " +
-      `behind a proxy, all clients share one limit until you trust it, as in ${example}. Otherwise the header is ` +
-      "forged and was ignored.";
-    reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
-  }
-  const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
-  if (key && visit && !client.trustsAll) visit.client = { key, isProxy: client.isProxy };
-  if (key !== undefined) return key;
-  const wrong = "must come from an IPv4 or IPv6 address";
-  const remedy =
-    `behind a proxy, trust it, as in ${example}; ` +
-    "without an IP address, as in a test that opens no connection, pass a key function to the middleware";
-  throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
-}
+  const { ipv6Prefix, warn } = visit?.settings ?? DEFAULT_SETTINGS;
+  warnAboutProxySetting(client, warn);
 
-/** Returns the key for a client without a middleware, from the headers of its request alone. */
-export function headersKey(
-  headers: Pick<Headers, "get">,
-  options: { readonly trustProxy?: TrustedProxies; readonly ipv6Prefix?: number } = {},
-): string {
-  const remedy = "behind one proxy, write clientIp(await headers(), { trustProxy: 1 })";
-  if (typeof headers?.get !== "function")
-    throw optionError("source", "a Request or its headers", headers, remedy);
-  validateOptions("clientIp", options, ["trustProxy", "ipv6Prefix"]);
-  const { trustProxy, ipv6Prefix = DEFAULT_IPV6_PREFIX } = options;
-  if (!trustProxy)
-    throw optionError(
-      "trustProxy",
-      "the number or the IP ranges of the proxies in front of your application",
-      trustProxy,
-      remedy,
-    );
-  const proxies = validateTrustProxy(trustProxy);
-  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", proxies);
-  const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
-  if (key !== undefined) return key;
-  const wrong = "must come from an IP address in X-Forwarded-For";
-  throw invalid(
-    { path: ["key"], wrong, got: show(address), remedy: "make your proxy set that header" },
-    "INVALID_REQUEST",
-  );
+  const { address, example } = client;
+  const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
+  if (key === undefined) {
+    const wrong = "must come from an IPv4 or IPv6 address";
+    const remedy =
+      `behind a proxy, trust it, as in ${example}; ` +
+      "without an IP address, as in a test that opens no connection, pass a key function to the middleware";
+    throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
+  }
+
+  // If this key is denied, the middleware checks whether it belongs to a proxy instead of a client.
+  if (visit && !client.trustsAll) {
+    visit.client = { key, isProxy: client.isProxy };
+  }
+  return key;
 }
 
 /**
- * Like `clientKey`, by the option `trustProxy`.
+ * Like `clientKey`, for frameworks without a proxy setting of their own. It follows our option `trustProxy`.
+ * @param peer the address at the other end of the connection.
  * @param hidesPeer whether the runtime never reveals the peer, which is then taken for a proxy. A missing `peer` is
  * not enough, because a client can cause that by closing its connection.
  */
@@ -98,14 +69,60 @@ export function forwardedKey(
   forwardedFor: unknown,
   hidesPeer = false,
 ): string {
+  // Either the number of proxies, or a list of their IP ranges.
   const proxies = visitOf(request)?.settings.trustProxy ?? 0;
-  const isTrusted =
-    typeof proxies === "number" ? proxies > 0 : hidesPeer || isProxy(String(peer), proxies);
+  const isCount = typeof proxies === "number";
+  const isPeerTrusted = isCount ? proxies > 0 : hidesPeer || isProxy(String(peer), proxies);
+  const usesHeader = isPeerTrusted && Boolean(forwardedFor);
+
   return clientKey(request, {
-    address: isTrusted && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
-    trustsAll: typeof proxies !== "number" && proxies.some((range) => range.endsWith("/0")),
-    ignoresProxy: !isTrusted && Boolean(forwardedFor),
-    isProxy: () => isTrusted && lacksClient(String(forwardedFor ?? ""), proxies),
-    example: typeof proxies === "number" ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
+    address: usesHeader ? forwardedAddress(String(forwardedFor), proxies) : peer,
+    trustsAll: !isCount && proxies.some((range) => range.endsWith("/0")),
+    ignoresProxy: !isPeerTrusted && Boolean(forwardedFor),
+    isProxy: () => isPeerTrusted && lacksClient(String(forwardedFor ?? ""), proxies),
+    example: isCount ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
   });
+}
+
+/** Returns the key for a client outside any middleware, from the headers of its request alone. */
+export function headersKey(
+  headers: Pick<Headers, "get">,
+  options: { readonly trustProxy?: TrustedProxies; readonly ipv6Prefix?: number } = {},
+): string {
+  const usage = "behind one proxy, write clientIp(await headers(), { trustProxy: 1 })";
+  if (typeof headers?.get !== "function") {
+    throw optionError("source", "a Request or its headers", headers, usage);
+  }
+
+  validateOptions("clientIp", options, ["trustProxy", "ipv6Prefix"]);
+  const { trustProxy, ipv6Prefix = DEFAULT_IPV6_PREFIX } = options;
+  if (!trustProxy) {
+    const expected = "the number or the IP ranges of the proxies in front of your application";
+    throw optionError("trustProxy", expected, trustProxy, usage);
+  }
+  const proxies = validateTrustProxy(trustProxy);
+
+  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", proxies);
+  const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
+  if (key === undefined) {
+    const wrong = "must come from an IP address in X-Forwarded-For";
+    const remedy = "make your proxy set that header";
+    throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
+  }
+  return key;
+}
+
+function warnAboutProxySetting({ trustsAll, ignoresProxy, example }: Client, warn: Warn): void {
+  if (trustsAll) {
+    const message =
+      "The application trusts X-Forwarded-For from everybody, so clients can choose their own IP address and bypass " +
+      `every limit. Trust only your own proxies, as in ${example}.`;
+    reportOnce(warn, "TIDEGATE_TRUST_PROXY_TRUE", message);
+  } else if (ignoresProxy) {
+    const message =
+      "A request has an X-Forwarded-For header, but did not come from a trusted proxy. If this application is " +
+      `behind a proxy, all clients share one limit until you trust it, as in ${example}. Otherwise the header is ` +
+      "forged and was ignored.";
+    reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
+  }
 }

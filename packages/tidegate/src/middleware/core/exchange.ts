@@ -1,7 +1,8 @@
-// The lifetime of a request. Queues, permits and refunds depend on its end.
+// An exchange is one request with its response, whatever the framework. A middleware must see its end: a waiting
+// request then leaves its queue, a running one releases its concurrency permit, and a refund is decided.
 
 export interface Exchange {
-  /** The second argument of `refundWhen`. Default: the response. */
+  /** The second argument for the application's `refundWhen`. If it is absent, that is the framework's response. */
   readonly outcome?: unknown;
   /** Whether the client disconnected before the response was sent. */
   abandoned(): boolean;
@@ -22,6 +23,7 @@ export interface RequestOutcome {
 export class ManualExchange<Result extends RequestOutcome = RequestOutcome> implements Exchange {
   /** Undefined until the exchange is over. */
   outcome: Result | undefined;
+  /** Created on demand, because most exchanges have no listener. */
   #listeners: Set<() => void> | undefined;
 
   /** Whether a permit, a refund or a slot in a queue waits for the end. */
@@ -34,15 +36,19 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
   }
 
   onceOver(listener: () => void): () => void {
-    this.#listeners ??= new Set();
-    if (this.outcome === undefined) this.#listeners.add(listener);
-    else listener();
+    if (this.outcome === undefined) {
+      this.#listeners ??= new Set();
+      this.#listeners.add(listener);
+    } else {
+      listener();
+    }
     return () => this.#listeners?.delete(listener);
   }
 
   /** Only the first call has an effect. */
   end(outcome: Result): void {
     if (this.outcome !== undefined) return;
+
     this.outcome = outcome;
     for (const listener of this.#listeners ?? []) listener();
     this.#listeners = undefined;

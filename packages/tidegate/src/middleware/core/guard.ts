@@ -1,17 +1,21 @@
-// The part of a middleware that is the same in every framework: from a request to its decision and headers.
+// The part of a middleware that is the same in every framework. For each incoming request, a Guard
+//
+// 1. evaluates the options into one "question" for each policy: a key, a cost and the limits that apply,
+// 2. asks the limiter, and waits if the policy has a queue,
+// 3. records the decision in the request's "visit", which all middlewares on its path share, and sets the headers.
+//
+// Answering a denied request is left to the file of each framework.
 
-import type { Limit } from "../../algorithms/algorithms.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import { TidegateError } from "../../errors.ts";
-import type { Cost, HintedLimiter, PolicyDescription } from "../../limiter.ts";
-import { invalid, show } from "../../options/problem.ts";
+import type { Cost, HintedLimiter } from "../../limiter.ts";
 import { proxyDeniedMessage } from "../../options/trusted-proxies.ts";
 import { SHORT_QUEUE, validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { createSystemClock, dateAfter } from "../../runtime/system-clock.ts";
-import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
-import type { Exchange } from "./exchange.ts";
-import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
+import type { Framework } from "./framework.ts";
+import { type GuardResult, toError } from "./guard-result.ts";
+import { reportOnce, watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
   type ByRequest,
@@ -21,355 +25,266 @@ import {
   validatePolicy,
   validateSettings,
 } from "./options/options.ts";
-import {
-  type ByPolicy,
-  entryFor,
-  isByPolicy,
-  requireByPolicy,
-  valueFor,
-} from "./options/per-policy.ts";
+import { entryFor, isByPolicy, requireByPolicy, valueFor } from "./options/per-policy.ts";
 import { wantsRefund } from "./options/refund-when.ts";
-import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
 import {
-  type RateLimitHeaders,
-  rateLimitHeaders,
-  retryHeaders,
-} from "./response/rate-limit-headers.ts";
-import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
-
-/** Translates the objects of one framework. */
-export interface Framework<Request, Response> {
-  /** Names of its options besides the common ones. */
-  readonly options: readonly string[];
-  /** Whether the requests are messages of a socket. They queue as long as a batch, even if the socket closes. */
-  readonly hasBacklog?: boolean;
-  /** The default key. */
-  clientIp(request: Request): string;
-  exchange(request: Request, response: Response): Exchange;
-  /** Passes the decision to the handler, and sets the headers. */
-  publish?(
-    request: Request,
-    response: Response,
-    decision: Decision,
-    headers: RateLimitHeaders,
-  ): void;
-  /** Returns all data by which an application could choose a middleware; undefined for a mocked request. */
-  readonly fingerprint?: (request: Request) => string | undefined;
-}
-
-/** The request may proceed; or its client is gone, so it must neither proceed nor be answered; or it is denied. */
-export type GuardResult = "proceed" | "gone" | Decision;
-
-/** The result of `next()` in an `onDenied` of Nest, sockets or gRPC. Not `true`, which `socket.emit()` returns too. */
-export const PROCEED = Symbol("proceed");
+  createQuestion,
+  createQuestionForAnyPlan,
+  type Question,
+  requestsOf,
+  resolveQuestion,
+  validateKey,
+} from "./question.ts";
+import { reserveUntilOver } from "./reserve-until-over.ts";
+import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
+import { formatHeaders } from "./response/middleware-headers.ts";
+import { addCheck, beginVisit, type Visit, visitOf } from "./visit.ts";
 
 type Later<Value> = Value | Promise<Value>;
 type Decide<Request, Response> = (request: Request, response: Response) => Later<GuardResult>;
 
-const NO_CHECKS: readonly MiddlewareCheck[] = [];
-
 /**
- * After a check of this length, a request is dropped if its client has left. Not earlier, because some clients never
- * wait for a response, and their requests would be handled without the middleware.
+ * If a check took longer than this, the request is dropped if its client has left. After a quick check it is not,
+ * because some clients never wait for a response, and without the middleware their requests would be handled.
  */
-const QUEUED_US = 50_000;
+const SLOW_CHECK_US = 50_000;
 
 /** Decides the requests of one middleware. */
 export class Guard<Request extends object, Response> {
-  /** Decides a request. Never throws: an error is a rejected promise. */
-  readonly decide: Decide<Request, Response>;
   readonly #framework: Framework<Request, Response>;
   readonly #options: AnyOptions<Request>;
   readonly #settings: MiddlewareSettings;
   readonly #clock = createSystemClock();
-  readonly #watch: (request: Request) => void;
+  /** Warns if the application creates a new middleware for each request. */
+  readonly #watchCreation: (request: Request) => void;
+  /** Either the fast path or `#decideWithAllOptions`. */
+  readonly #path: Decide<Request, Response>;
 
   /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
   constructor(framework: Framework<Request, Response>, options: AnyOptions<Request>) {
-    this.#settings = validateSettings(options, framework.options);
+    this.#settings = validateSettings(options, framework.extraOptions);
     this.#framework = framework;
     this.#options = { ...options };
-    this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
-    const { limiter, policy, key, cost, skip, refundWhen, plan, limits } = options;
+    this.#watchCreation = watchCreation(this.#settings.warn, framework.fingerprint);
+
+    const { policy, key } = options;
     if (typeof policy !== "function") {
-      requireByPolicy(options, policyList(policy));
-      for (const name of policyList(policy)) validatePolicy(options, name);
+      const policies = policyList(policy);
+      requireByPolicy(options, policies);
+      for (const name of policies) validatePolicy(options, name);
     }
-    const isSimple =
-      typeof policy === "string" &&
-      !isByPolicy(key) &&
-      !isByPolicy(cost) &&
-      !skip &&
-      !refundWhen &&
-      !plan &&
-      !limits;
-    const decide: Decide<Request, Response> =
-      isSimple && !limiter.connecting
-        ? this.#createFastPath(
-            policy,
-            (key as KeyFunction<Request> | undefined) ?? framework.clientIp,
-          )
-        : this.#decideAny.bind(this);
-    this.decide = (request, response) => {
-      try {
-        const verdict = decide(request, response);
-        if (!(verdict instanceof Promise)) return verdict;
-        return verdict.catch((error) => this.#fail(request, response, error));
-      } catch (error) {
-        return this.#fail(request, response, error);
-      }
-    };
+
+    if (typeof policy === "string" && fitsFastPath(options)) {
+      const keyOf = (key as KeyFunction<Request> | undefined) ?? framework.clientIp;
+      this.#path = this.#createFastPath(policy, keyOf);
+    } else {
+      this.#path = this.#decideWithAllOptions.bind(this);
+    }
+  }
+
+  /** Decides a request, without a promise if possible. Never throws: an error becomes a rejected promise. */
+  decide(request: Request, response: Response): Later<GuardResult> {
+    try {
+      const result = this.#path(request, response);
+      if (!(result instanceof Promise)) return result;
+      return result.catch((error) => this.#fail(request, response, error));
+    } catch (error) {
+      return this.#fail(request, response, error);
+    }
+  }
+
+  async #decideWithAllOptions(request: Request, response: Response): Promise<GuardResult> {
+    this.#begin(request);
+    const { limiter, skip, policy, key } = this.#options;
+    if (await skip?.(request)) return "proceed";
+
+    // A client of the Tidegate service must load the policies first.
+    await limiter.connecting?.();
+
+    const chosen = typeof policy === "function" ? await policy(request) : policy;
+    if (Array.isArray(chosen) && chosen.length === 0) return "proceed";
+    const policies = policyList(chosen);
+    requireByPolicy(this.#options, policies);
+
+    const { clientIp } = this.#framework;
+    const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
+    return this.#decideForKeys(request, response, policies, keys);
   }
 
   /**
-   * Creates `decide` for one fixed policy: no promise if the key is synchronous and memory decides. In the benchmark
-   * "middleware", it takes at least 20 % less time than a synchronous path for all options.
+   * The path for one fixed policy. It needs no promise if the key is synchronous and the limiter decides in memory. In
+   * the benchmark "middleware", it takes at least 20 % less time than a synchronous path for all options.
    */
   #createFastPath(policy: string, keyOf: KeyFunction<Request>): Decide<Request, Response> {
     const { limiter } = this.#options;
     const { publish } = this.#framework;
     const settings = this.#settings;
+
     return (request, response) => {
       const visit = this.#begin(request);
       const key = keyOf(request);
-      const cost = typeof key === "string" ? this.#resolveCost(request) : undefined;
-      if (typeof key !== "string" || typeof cost !== "number")
-        return this.#count(request, response, [policy], [key], cost);
+      const cost = typeof key === "string" ? this.#evaluateCost(request) : undefined;
+      if (typeof key !== "string" || typeof cost !== "number") {
+        return this.#decideForKeys(request, response, [policy], [key], cost);
+      }
+
       const question = createQuestion(limiter, { policy, key: validateKey(key), cost });
       const questions = [question];
       const decision = question.isPlain ? limiter.checkNow(question.request) : undefined;
-      if (decision === undefined) return this.#decideLater(request, response, questions);
+      if (decision === undefined) return this.#decideQuestions(request, response, questions);
       if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
+
+      // Like `#conclude`, but with one policy and no earlier middleware, there is nothing to combine.
       const headers = formatHeaders(settings, question.description, decision);
-      visit.checks = [{ limiter, questions, decision, headers }];
+      addCheck(visit, { limiter, questions, decision, headers }, settings.warn);
       publish?.(request, response, decision, headers);
-      return resultOf(visit, decision);
+      return toResult(visit, decision);
     };
   }
 
   #begin(request: Request): Visit {
-    this.#watch(request);
-    const visit = { settings: this.#settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
-    setVisit(request, visit);
-    return visit;
+    this.#watchCreation(request);
+    return beginVisit(request, this.#settings);
   }
 
-  async #decideAny(request: Request, response: Response): Promise<GuardResult> {
-    this.#begin(request);
-    const { clientIp } = this.#framework;
-    const { limiter, skip, policy, key } = this.#options;
-    if (await skip?.(request)) return "proceed";
-    await limiter.connecting?.();
-    const chosen = typeof policy === "function" ? await policy(request) : policy;
-    if (Array.isArray(chosen) && chosen.length === 0) return "proceed";
-    const policies = policyList(chosen);
-    requireByPolicy(this.#options, policies);
-    const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
-    return this.#count(request, response, policies, keys);
+  /** Evaluates the option `cost` on the fast path, where it does not depend on the policy. */
+  #evaluateCost(request: Request): Later<Cost> {
+    const option = (this.#options.cost ?? 1) as ByRequest<Cost, [Request]>;
+    const cost = typeof option === "function" ? option(request) : option;
+    const isPromise = cost instanceof Object && "then" in cost;
+    if (!isPromise) validateCost(cost);
+    return cost;
   }
 
-  async #count(
+  /**
+   * @param pendingKeys the result of the key function for each policy, which may be a promise.
+   * @param pendingCost set if the fast path has evaluated the cost already.
+   */
+  async #decideForKeys(
     request: Request,
     response: Response,
     policies: readonly string[],
-    keys: readonly unknown[],
-    knownCost?: Later<Cost>,
+    pendingKeys: readonly unknown[],
+    pendingCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const { cost, plan, limits } = this.#options;
-    // Both at once, so that no rejection lacks its handler.
-    const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
-    const valid = found.map(validateKey);
-    const questions = policies.map(async (policy, index) => {
-      const optional = async <Value>(
-        option: Value | null | undefined | ByPolicy<Value | null | undefined, Request>,
-      ) =>
-        (await valueFor(option, request, policy, (): Value | null | undefined => null)) ??
-        undefined;
-      const units = given ?? (await valueFor<Cost, Request>(cost, request, policy, () => 1));
-      validateCost(units);
-      return this.#buildQuestion({
-        policy,
-        key: valid[index]!,
-        cost: units,
-        plan: await optional<string>(plan),
-        limits: await optional<readonly Limit[]>(limits),
-      });
-    });
-    return this.#decideLater(request, response, await Promise.all(questions));
+    // Await both at once, so that neither can reject without a handler.
+    const [cost, givenKeys] = await Promise.all([pendingCost, Promise.all(pendingKeys)]);
+    const keys = givenKeys.map(validateKey);
+
+    const { warn } = this.#settings;
+    const questions = policies.map((policy, index) =>
+      resolveQuestion(request, { policy, key: keys[index]!, cost }, this.#options, warn),
+    );
+    return this.#decideQuestions(request, response, await Promise.all(questions));
   }
 
-  /** As with forward auth, a caller whose plan does not exist is neither locked out nor unlimited. */
-  #buildQuestion(request: Question["request"]): Question {
-    try {
-      return createQuestion(this.#options.limiter, request);
-    } catch (error) {
-      if (!(error instanceof TidegateError && error.problem?.isUnknownPlan)) throw error;
-      const message = `Using the default limits of policy ${request.policy} for an unknown plan: ${error.message}`;
-      reportOnce(this.#settings.warn, "TIDEGATE_UNKNOWN_PLAN", message, request.policy);
-      return createQuestion(this.#options.limiter, { ...request, plan: undefined });
+  async #decideQuestions(
+    request: Request,
+    response: Response,
+    questions: readonly Question[],
+  ): Promise<GuardResult> {
+    const { limiter } = this.#options;
+    const framework = this.#framework;
+
+    const askedAt = this.#clock.steady();
+    const decision = await this.#askLimiter(request, response, questions);
+    if (decision === undefined) return "gone";
+
+    const wasSlow = !framework.hasBacklog && this.#clock.steady() - askedAt > SLOW_CHECK_US;
+    if (wasSlow && framework.exchange(request, response).abandoned()) return "gone";
+
+    if (!isServiceClient(this.#options)) {
+      return this.#conclude(request, response, questions, decision);
     }
+
+    // A client of the service receives a key's override only with the decision, so look up the limits again. If the
+    // override has a queue, a plain check has returned a delay that nobody has waited for yet.
+    const { warn } = this.#settings;
+    const updated = questions.map((asked) =>
+      createQuestionForAnyPlan(limiter, asked.request, warn),
+    );
+    const isReservation = "id" in decision;
+    if (decision.delayMs > 0 && !isReservation) {
+      const exchange = framework.exchange(request, response);
+      await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
+      if (exchange.abandoned()) return "gone";
+    }
+    return this.#conclude(request, response, updated, decision);
   }
 
-  /** For the fast path, whose cost is not by policy. */
-  #resolveCost(request: Request): Later<Cost> {
-    const cost = (this.#options.cost ?? 1) as ByRequest<Cost, [Request]>;
-    const units = typeof cost === "function" ? cost(request) : cost;
-    if (!(units instanceof Object && "then" in units)) validateCost(units);
-    return units;
-  }
-
-  #ask(
+  /** Makes a plain check if that is enough, and else a reservation. Returns undefined if the client left meanwhile. */
+  #askLimiter(
     request: Request,
     response: Response,
     questions: readonly Question[],
   ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
-    const framework = this.#framework;
-    const tests = questions.map(
-      ({ request: { policy, cost } }) => cost !== 0 && entryFor(refundWhen, policy),
+    const hints = this.#framework.hasBacklog ? {} : SHORT_QUEUE;
+    const refundTests = questions.map(({ request: { policy, cost } }) =>
+      cost === 0 ? undefined : entryFor(refundWhen, policy),
     );
-    const mayRefund = tests.some(Boolean);
-    const hints = framework.hasBacklog ? {} : SHORT_QUEUE;
-    if (!mayRefund && questions.every(({ isPlain }) => isPlain))
+    const mayRefund = refundTests.some(Boolean);
+
+    if (!mayRefund && questions.every(({ isPlain }) => isPlain)) {
       return (limiter as HintedLimiter).check(requestsOf(questions), undefined, hints);
-    const exchange = framework.exchange(request, response);
-    if (!mayRefund) return hold(limiter, questions, exchange, hints);
-    const report = (message: string) =>
-      reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
+    }
+
+    const exchange = this.#framework.exchange(request, response);
+    if (!mayRefund) return reserveUntilOver(limiter, questions, exchange, hints);
+
     const isRefunded = (test: unknown) =>
       typeof test === "function" &&
-      wantsRefund(() => test(request, exchange.outcome ?? response), report);
-    const findRefunds = () => tests.map(isRefunded);
-    return hold(limiter, questions, exchange, { ...hints, findRefunds });
+      wantsRefund(() => test(request, exchange.outcome ?? response), this.#settings.warn);
+    const findRefunds = () => refundTests.map(isRefunded);
+    return reserveUntilOver(limiter, questions, exchange, { ...hints, findRefunds });
   }
 
-  async #decideLater(
-    request: Request,
-    response: Response,
-    asked: readonly Question[],
-  ): Promise<GuardResult> {
-    const askedAt = this.#clock.steady();
-    const decision = await this.#ask(request, response, asked);
-    if (decision === undefined) return "gone";
-    const hasQueued = !this.#framework.hasBacklog && this.#clock.steady() - askedAt > QUEUED_US;
-    if (hasQueued && this.#framework.exchange(request, response).abandoned()) return "gone";
-    if (this.#options.limiter.connecting === undefined)
-      return this.#conclude(request, response, asked, decision);
-    // A client of the service receives the override of a key only with its decision. The override may have a queue.
-    const questions = asked.map((entry) => this.#buildQuestion(entry.request));
-    if (decision.delayMs > 0 && !("id" in decision)) {
-      const exchange = this.#framework.exchange(request, response);
-      await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
-      if (exchange.abandoned()) return "gone";
-    }
-    return this.#conclude(request, response, questions, decision);
-  }
-
+  /** Records a decision, and publishes it with the headers of all middlewares that have checked the request so far. */
   #conclude(
     request: Request,
     response: Response,
     questions: readonly Question[],
     decision: Decision,
   ): GuardResult {
+    const { limiter } = this.#options;
     const descriptions = questions.map(({ description }) => description);
-    const headers = formatHeaders(
-      this.#settings,
-      combineDescriptions(descriptions, decision),
-      decision,
-    );
-    const check = { limiter: this.#options.limiter, questions, decision, headers };
+    const combined = combineDescriptions(descriptions, decision);
+    const headers = formatHeaders(this.#settings, combined, decision);
+
     const visit = visitOf(request)!;
-    for (const earlier of visit.checks) {
-      const policy = countedByBoth(earlier, check);
-      if (policy !== undefined) reportCountedTwice(this.#settings.warn, policy);
-    }
-    visit.checks = visit.checks.length === 0 ? [check] : [...visit.checks, check];
+    addCheck(visit, { limiter, questions, decision, headers }, this.#settings.warn);
     this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
-    return resultOf(visit, decision);
+    return toResult(visit, decision);
   }
 
   async #fail(request: Request, response: Response, error: unknown): Promise<GuardResult> {
-    // A closed connection has no address any more. That is no fault of the application.
+    // A closed connection has no IP address any more, and so no key. That is no fault of the application.
     const isAboutKey = error instanceof TidegateError && error.field === "key";
     if (isAboutKey && this.#framework.exchange(request, response).abandoned()) return "gone";
-    throw errorFor(error);
+
+    throw toError(error);
   }
 }
 
-/** Continues a middleware that takes a callback: proceeds, calls `deny`, or passes an error to `next`. */
-export function follow(
-  verdict: Later<GuardResult>,
-  next: (error?: Error) => void,
-  deny: (decision: Decision) => unknown,
-): void {
-  if (verdict === "proceed") next();
-  else {
-    Promise.resolve(verdict)
-      .then((verdict) =>
-        verdict === "proceed" ? next() : verdict === "gone" ? undefined : deny(verdict),
-      )
-      .catch((error) => next(errorFor(error)));
-  }
+function fitsFastPath<Request>(options: AnyOptions<Request>): boolean {
+  const { key, cost, skip, refundWhen, plan, limits } = options;
+  if (isByPolicy(key) || isByPolicy(cost)) return false;
+  if (skip || refundWhen || plan || limits) return false;
+  return !isServiceClient(options);
 }
 
-/** Returns the header fields of all middlewares that have counted a request. */
-export function headersOf(request: object): Record<string, string> {
-  return { ...combineHeaders(visitOf(request)?.checks ?? []) };
+/** Whether the limiter asks the Tidegate service over the network, instead of running in this process. */
+function isServiceClient({ limiter }: Pick<AnyOptions<never>, "limiter">): boolean {
+  return limiter.connecting !== undefined;
 }
 
-/** A proxy may send requests of its own, such as health checks. So only its denial is reported. */
-function resultOf({ client, settings }: Visit, decision: Decision): GuardResult {
+function toResult({ client, settings }: Visit, decision: Decision): GuardResult {
   if (decision.allowed) return "proceed";
-  if (client && decision.key.includes(client.key) && client.isProxy())
+
+  // If a trusted proxy is counted as the caller, all its clients may share one limit. But a proxy also sends requests
+  // of its own, such as health checks, so we warn only once it is denied.
+  if (client && decision.key.includes(client.key) && client.isProxy()) {
     reportOnce(settings.warn, "TIDEGATE_PROXY_DENIED", proxyDeniedMessage(client.key));
+  }
   return decision;
-}
-
-function formatHeaders(
-  { version, legacyHeaders }: MiddlewareSettings,
-  description: PolicyDescription,
-  decision: Decision,
-): RateLimitHeaders {
-  const quota =
-    version === undefined
-      ? retryHeaders(decision, description)
-      : rateLimitHeaders(decision, description, version);
-  // Also for the response of `onDenied`: a cache would serve one caller's denial to everybody.
-  const headers = decision.allowed ? quota : { ...quota, "Cache-Control": "no-store" };
-  if (!legacyHeaders) return headers;
-  const all = { ...headers, ...rateLimitHeaders(decision, description, "legacy") };
-  const seconds = all["X-RateLimit-Reset"];
-  if (legacyHeaders === "unix-time" && seconds !== undefined)
-    all["X-RateLimit-Reset"] = String(
-      Math.ceil(dateAfter(1_000 * Number(seconds)).getTime() / 1_000),
-    );
-  return all;
-}
-
-/** Returns a policy that both checks have charged under the same key. */
-function countedByBoth(first: MiddlewareCheck, second: MiddlewareCheck): string | undefined {
-  if (first.limiter !== second.limiter) return undefined;
-  const charged = ({ questions }: MiddlewareCheck) =>
-    questions.map(({ request }) => request).filter(({ cost }) => cost !== 0);
-  return charged(first).find((a) =>
-    charged(second).some((b) => a.policy === b.policy && a.key === b.key),
-  )?.policy;
-}
-
-function validateKey(key: unknown): string {
-  if (typeof key === "string" && key.length > 0) return key;
-  // Larger numbers are rounded, so two users could share a key.
-  if (Number.isSafeInteger(key) || typeof key === "bigint") return String(key);
-  const expected = `a non-empty string or a whole number, but the key function returned ${show(key)}`;
-  const remedy =
-    "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
-  throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");
-}
-
-/** Frameworks take undefined as permission to proceed, and Express also "route" and "router". */
-function errorFor(thrown: unknown): Error {
-  if (typeof thrown === "object" && thrown !== null) return thrown as Error;
-  return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, {
-    cause: thrown,
-  });
 }

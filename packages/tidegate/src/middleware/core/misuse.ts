@@ -2,6 +2,7 @@
 // here changes a decision or stops a request.
 
 import { setNewest } from "../../platform/collections.ts";
+import { getOrCreate } from "../../platform/memoize.ts";
 import { guardOnWarning } from "../../runtime/hooks.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 
@@ -26,14 +27,18 @@ export type MisuseCode =
 
 export type Warn = (warning: Warning) => void;
 
-const messagesByReceiver = new WeakMap<Warn, Set<string>>();
+const sentByReceiver = new WeakMap<Warn, Set<string>>();
 
-/** Sends a warning, unless `warn` has received it for this `subject` before. */
+/**
+ * Sends a warning, unless `warn` has received it before.
+ * @param subject separates warnings with the same code, for example by the name of a policy.
+ */
 export function reportOnce(warn: Warn, code: MisuseCode, message: string, subject = ""): void {
-  const sent = messagesByReceiver.get(warn) ?? new Set();
+  const sent = getOrCreate(sentByReceiver, warn, () => new Set<string>());
   const id = `${code} ${subject}`;
   if (sent.has(id)) return;
-  messagesByReceiver.set(warn, sent.add(id));
+
+  sent.add(id);
   guardOnWarning(warn)({ code, message });
 }
 
@@ -48,9 +53,9 @@ export function reportCountedTwice(warn: Warn, policy: string): void {
 const IDENTICAL_REQUESTS = 3;
 const FINGERPRINTS_KEPT = 32;
 
-/** Number of consecutive identical requests that each created a middleware, by fingerprint. */
+/** Number of consecutive identical requests that each created a middleware, by the fingerprint of those requests. */
 const creations = new Map<string, number>();
-const creatingRequests = new WeakSet<object>();
+const countedRequests = new WeakSet<object>();
 
 /**
  * Detects middlewares that are created per request. Call it when a middleware is created, and call the returned
@@ -65,29 +70,42 @@ export function watchCreation<Request extends object>(
   warn: Warn,
   fingerprintOf: ((request: Request) => string | undefined) | undefined,
 ): (request: Request) => void {
+  // "suspect" if the first request arrives synchronously after the creation, and "sound" if it does not.
   let state: "new" | "suspect" | "sound" = "new";
-  // Not a timer: Cloudflare Workers forbid timers while a module loads.
+
+  // A microtask instead of a timer, because Cloudflare Workers forbid timers while a module loads.
   void Promise.resolve().then(() => {
     if (state === "new") state = "sound";
   });
+
   return (request) => {
-    const fingerprint = state === "sound" ? undefined : fingerprintOf?.(request);
+    if (state === "sound") return;
+    const fingerprint = fingerprintOf?.(request);
     if (fingerprint === undefined) return;
-    if (state === "suspect") {
+
+    if (state === "new") {
+      state = "suspect";
+      countCreation(request, fingerprint, warn);
+    } else {
+      // The application has kept this middleware and uses it again, which ends the series.
       creations.delete(fingerprint);
-      return;
     }
-    state = "suspect";
-    // Several new middlewares for one request count once.
-    if (creatingRequests.has(request)) return;
-    creatingRequests.add(request);
-    const count = (creations.get(fingerprint) ?? 0) + 1;
-    setNewest(creations, fingerprint, count, FINGERPRINTS_KEPT);
-    if (count === IDENTICAL_REQUESTS) reportOnce(warn, "TIDEGATE_CREATED_PER_REQUEST", PER_REQUEST);
   };
 }
 
-const PER_REQUEST =
+function countCreation(request: object, fingerprint: string, warn: Warn): void {
+  // Several new middlewares for one request count once.
+  if (countedRequests.has(request)) return;
+  countedRequests.add(request);
+
+  const count = (creations.get(fingerprint) ?? 0) + 1;
+  setNewest(creations, fingerprint, count, FINGERPRINTS_KEPT);
+  if (count === IDENTICAL_REQUESTS) {
+    reportOnce(warn, "TIDEGATE_CREATED_PER_REQUEST", CREATED_PER_REQUEST);
+  }
+}
+
+const CREATED_PER_REQUEST =
   "The rate limit middleware is created for every request: each of several identical requests got a new one. If " +
   "createLimiter() or limitRequests() is called there, every request starts with the full limit, and none is ever " +
   "denied. Create the limiter and the middleware once, when the application starts.";

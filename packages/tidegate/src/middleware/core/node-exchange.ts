@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { getOrCreate } from "../../platform/memoize.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./response/rate-limit-headers.ts";
 
@@ -11,52 +12,61 @@ export function setHeaders(res: ServerResponse, headers: RateLimitHeaders): void
   for (const name in headers) res.setHeader(name, headers[name as keyof RateLimitHeaders]!);
 }
 
-/** See `Framework.fingerprint`. */
+/** Returns a string that is equal for identical requests. Undefined for a mocked request, which has no raw headers. */
 export function fingerprintOf(req: IncomingMessage, url = req.url): string | undefined {
   const { rawHeaders, socket } = req;
   if (!Array.isArray(rawHeaders) || rawHeaders.length === 0) return undefined;
   return [req.method, url, socket?.remoteAddress, ...rawHeaders].join("\n");
 }
 
-/** Watches a request and its response. */
+/** Returns an object that reports when the response has been sent, or the client has disconnected. */
 export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchange {
   const { socket } = req;
   const isOver = () => res.closed || socket?.destroyed === true;
+
   return {
     abandoned: () => isOver() && !res.writableFinished,
-    onceOver(work) {
+
+    onceOver(listener) {
       if (isOver()) {
-        work();
+        listener();
         return () => {};
       }
-      const forget = () => {
-        res.off("close", over);
-        forgetSocket();
+
+      const stopListening = () => {
+        res.off("close", onClose);
+        stopListeningToSocket();
       };
-      const over = () => {
-        forget();
-        work();
+      const onClose = () => {
+        stopListening();
+        listener();
       };
-      res.once("close", over);
-      const forgetSocket = onSocketClose(socket, over);
-      return forget;
+
+      // The response alone is not enough. Before Node 24, a pipelined response that waits for an earlier one gets no
+      // "close" event when its connection closes.
+      res.once("close", onClose);
+      const stopListeningToSocket = onSocketClose(socket, onClose);
+      return stopListening;
     },
   };
 }
 
-const workBySocket = new WeakMap<Socket, Set<() => void>>();
+/** A connection may carry many pipelined requests, so they share one "close" listener on its socket. */
+const listenersBySocket = new WeakMap<Socket, Set<() => void>>();
 
-/**
- * Calls `work` when a connection closes. Before Node 24, a pipelined response that waits for an earlier one gets no
- * "close" event then. All responses of a connection share one listener.
- */
-function onSocketClose(socket: Socket | undefined, work: () => void): () => void {
+/** Calls `listener` when a connection closes. Returns a function that cancels the call. */
+function onSocketClose(socket: Socket | undefined, listener: () => void): () => void {
   if (socket === undefined) return () => {};
-  const works = workBySocket.get(socket) ?? new Set();
-  if (!workBySocket.has(socket))
-    socket.once("close", () => {
-      for (const callback of [...works]) callback();
-    });
-  workBySocket.set(socket, works.add(work));
-  return () => works.delete(work);
+
+  const listeners = getOrCreate(listenersBySocket, socket, listenForClose);
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+function listenForClose(socket: Socket): Set<() => void> {
+  const listeners = new Set<() => void>();
+  socket.once("close", () => {
+    for (const listener of [...listeners]) listener();
+  });
+  return listeners;
 }

@@ -1,39 +1,88 @@
-// The state that all middlewares on the path of one request share.
+// A request may pass several rate limit middlewares, such as one for the application and one for its route. Its "visit"
+// is the state that they share: their decisions, whose headers are merged into one response.
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import { sharedSymbol } from "../../platform/shared-by-copies.ts";
-import type { Question } from "./ask-limiter.ts";
+import { reportCountedTwice, type Warn } from "./misuse.ts";
 import type { MiddlewareSettings } from "./options/options.ts";
-import type { DecisionHeaders } from "./response/combined-headers.ts";
-
-/** The answer of one middleware, and its charges. */
-export interface MiddlewareCheck extends DecisionHeaders {
-  readonly limiter: Limiter;
-  readonly questions: readonly Question[];
-}
+import type { Question } from "./question.ts";
+import { combineHeaders, type DecisionHeaders } from "./response/combined-headers.ts";
 
 export interface Visit {
-  /** Settings of the latest middleware, for `clientIp()`. */
-  settings: MiddlewareSettings;
+  /** The settings of the latest middleware. `clientIp()` follows them when a key function calls it. */
+  readonly settings: MiddlewareSettings;
+  /** The checks of all middlewares so far, the oldest first. */
   checks: readonly MiddlewareCheck[];
-  /** Set if that middleware has read the client's IP address. */
+  /** Set if the latest middleware has derived a key from the client's IP address. */
   client?: { readonly key: string; isProxy(): boolean };
 }
 
-// A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
+/** The decision of one middleware, and the charges behind it. */
+interface MiddlewareCheck extends DecisionHeaders {
+  readonly limiter: Limiter;
+  /** The key and the cost for each of its policies. */
+  readonly questions: readonly Question[];
+}
+
+// The visit is a property of the request, because a WeakMap with an entry per request burdens the garbage collector.
 const VISIT = sharedSymbol("visit");
 type Visited = Record<symbol, Visit | undefined>;
+
+const NO_CHECKS: readonly MiddlewareCheck[] = [];
+
+/** Starts the turn of one more middleware. The checks of earlier ones are kept. */
+export function beginVisit(request: object, settings: MiddlewareSettings): Visit {
+  const visit = { settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
+  (request as Visited)[VISIT] = visit;
+  return visit;
+}
 
 export function visitOf(request: object): Visit | undefined {
   return (request as Visited)[VISIT];
 }
 
-export function setVisit(request: object, visit: Visit | undefined): void {
-  (request as Visited)[VISIT] = visit;
+export function forgetVisit(request: object): void {
+  (request as Visited)[VISIT] = undefined;
 }
 
-/** Returns the decision of the last middleware that counted the request. */
+/** Records a check. Warns if an earlier middleware has already charged the request to the same count. */
+export function addCheck(visit: Visit, check: MiddlewareCheck, warn: Warn): void {
+  // The usual case, apart for speed.
+  if (visit.checks.length === 0) {
+    visit.checks = [check];
+    return;
+  }
+
+  for (const earlier of visit.checks) {
+    const policy = findPolicyChargedTwice(earlier, check);
+    if (policy !== undefined) reportCountedTwice(warn, policy);
+  }
+  visit.checks = [...visit.checks, check];
+}
+
+/** Returns the decision of the last middleware that checked the request. */
 export function lastDecision(request: object): Decision | undefined {
   return visitOf(request)?.checks.at(-1)?.decision;
+}
+
+/** Returns the merged header fields of all middlewares that have checked the request. */
+export function headersOf(request: object): Record<string, string> {
+  return { ...combineHeaders(visitOf(request)?.checks ?? []) };
+}
+
+function findPolicyChargedTwice(
+  first: MiddlewareCheck,
+  second: MiddlewareCheck,
+): string | undefined {
+  if (first.limiter !== second.limiter) return undefined;
+
+  const repeated = chargesOf(first).find(({ policy, key }) =>
+    chargesOf(second).some((charge) => charge.policy === policy && charge.key === key),
+  );
+  return repeated?.policy;
+}
+
+function chargesOf({ questions }: MiddlewareCheck): Question["request"][] {
+  return questions.map(({ request }) => request).filter(({ cost }) => cost !== 0);
 }

@@ -4,7 +4,7 @@ import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { type MisuseCode, reportOnce } from "../../middleware/core/misuse.ts";
-import { reportError } from "../../middleware/core/sockets/call-guard.ts";
+import { reportError } from "../../middleware/core/report-error.ts";
 import { isZeroDuration, parseDurationWithUnit } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { withResolvers } from "../../platform/es2024.ts";

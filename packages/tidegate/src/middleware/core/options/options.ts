@@ -75,13 +75,16 @@ export interface ProxyOptions {
   readonly trustProxy?: TrustedProxies;
 }
 
-/** The options as the shared code reads them. Only the file of each framework calls its callbacks. */
+/** The options of any middleware, as the shared code reads them. The type of `refundWhen` depends on the framework. */
 export interface AnyOptions<Request> extends CommonOptions<Request>, HeaderOptions, ProxyOptions {
   readonly refundWhen?: unknown;
 }
 
+type OptionsWithoutPolicy = Omit<AnyOptions<never>, "policy">;
+
 /** The checked options that have defaults. */
 export interface MiddlewareSettings {
+  /** The draft that the RateLimit headers follow; undefined if they are off. */
   readonly version: HeaderVersion | undefined;
   readonly legacyHeaders: boolean | "unix-time";
   readonly ipv6Prefix: number;
@@ -98,36 +101,21 @@ export const COMMON_OPTIONS = ["limiter", "policy", ...PER_POLICY, "ipv6Prefix",
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function validateSettings(
-  options: Omit<AnyOptions<never>, "policy">,
+  options: OptionsWithoutPolicy,
   extraOptions: readonly string[],
 ): MiddlewareSettings {
   rejectShortForm(options);
   validateOptions("rateLimit", options, [...COMMON_OPTIONS, ...extraOptions]);
-  const { limiter, cost = 1, headers = extraOptions.includes("headers"), trustProxy = 0 } = options;
-  const given: Partial<Limiter> | null | undefined = limiter;
-  if (typeof given?.check !== "function" || typeof given.describe !== "function") {
-    throw optionError("limiter", "a limiter made by createLimiter()", limiter);
-  }
-  try {
-    if (typeof cost !== "function" && !isTable(cost)) validateCost(cost);
-  } catch {
-    const expected = `a whole number from 0 to ${MAX_UNITS}, one for each unit, or a function that returns either`;
-    throw optionError("cost", expected, cost);
-  }
-  for (const field of [...CALLBACKS, "onError", "ip"])
-    validateFunction(field, Reflect.get(options, field));
-  for (const field of ["key", "refundWhen"] as const)
-    if (!isTable(options[field])) validateFunction(field, options[field]);
-  for (const field of PER_POLICY) {
-    const option = options[field];
-    for (const [policy, entry] of isTable(option) ? Object.entries(option) : []) {
-      validateFunction([field, policy], entry);
-      limiter.describe(policy);
-    }
-  }
-  const version = validateSwitch("headers", headers, HEADER_VERSIONS);
+
+  const canSendHeaders = extraOptions.includes("headers");
+  const { limiter, cost = 1, headers = canSendHeaders, trustProxy = 0 } = options;
+  validateLimiter(limiter);
+  validateCostOption(cost);
+  validateFunctions(options);
+  validateTables(options);
+
   return {
-    version: version === true ? HEADER_VERSIONS.at(-1) : version || undefined,
+    version: readHeaderVersion(headers),
     legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
     trustProxy: validateTrustProxy(trustProxy),
@@ -135,7 +123,58 @@ export function validateSettings(
   };
 }
 
-/** Other limiters take the numbers of a limit in their middleware. A suggestion of `limits` would mislead. */
+function validateLimiter(limiter: Partial<Limiter> | null | undefined): void {
+  if (typeof limiter?.check !== "function" || typeof limiter.describe !== "function") {
+    throw optionError("limiter", "a limiter made by createLimiter()", limiter);
+  }
+}
+
+function validateCostOption(cost: NonNullable<AnyOptions<never>["cost"]>): void {
+  if (typeof cost === "function" || isTable(cost)) return;
+
+  try {
+    validateCost(cost);
+  } catch {
+    // The original error is about a request, and does not mention that the option may be a function.
+    const expected = `a whole number from 0 to ${MAX_UNITS}, one for each unit, or a function that returns either`;
+    throw optionError("cost", expected, cost);
+  }
+}
+
+function validateFunctions(options: OptionsWithoutPolicy): void {
+  // Only some frameworks have `onError` and `ip`.
+  for (const field of [...CALLBACKS, "onError", "ip"]) {
+    validateFunction(field, Reflect.get(options, field));
+  }
+  for (const field of ["key", "refundWhen"] as const) {
+    if (!isTable(options[field])) validateFunction(field, options[field]);
+  }
+}
+
+/** Checks the options that have an entry for each policy, such as `key: { user: (req) => req.user.id }`. */
+function validateTables(options: OptionsWithoutPolicy): void {
+  for (const field of PER_POLICY) {
+    const option = options[field];
+    if (!isTable(option)) continue;
+
+    for (const [policy, entry] of Object.entries(option)) {
+      validateFunction([field, policy], entry);
+      // Throws if the policy does not exist.
+      options.limiter.describe(policy);
+    }
+  }
+}
+
+function readHeaderVersion(headers: boolean | HeaderVersion): HeaderVersion | undefined {
+  const choice = validateSwitch("headers", headers, HEADER_VERSIONS);
+  if (choice === false) return undefined;
+  return choice === true ? HEADER_VERSIONS.at(-1) : choice;
+}
+
+/**
+ * Users of other libraries expect to pass the numbers of a limit here. The usual error for an unknown option would
+ * suggest `limits`, which means something else, so they get an error of their own.
+ */
 function rejectShortForm(options: unknown): void {
   const field = ["limit", "window", "max", "windowMs"].find((name) => name in Object(options));
   if (field === undefined) return;
@@ -152,8 +191,10 @@ function rejectShortForm(options: unknown): void {
 /** Returns the option `policy`, or the result of its function, as a list. */
 export function policyList(policy: string | readonly string[]): readonly string[] {
   if (typeof policy === "string") return [policy];
+
   const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_LIST_REQUESTS;
   if (isList && new Set(policy).size === policy.length) return policy;
+
   const list = `a list of 1 to ${MAX_LIST_REQUESTS} different names`;
   const expected = `a policy's name, ${list}, or a function that returns either`;
   throw optionError("policy", expected, policy);
@@ -167,6 +208,7 @@ export function validatePolicy({ limiter, plan, limits }: AnyOptions<never>, pol
   });
 }
 
+/** Like `requireFunction`, for an option that may be left out. */
 export function validateFunction(field: FieldName, value: unknown): void {
   if (value !== undefined) requireFunction(field, value);
 }

@@ -1,8 +1,9 @@
-// Options per route, for frameworks that have one middleware for all routes, methods or events.
+// Options per route, for frameworks in which one plugin serves all routes, methods or events. The plugin has defaults,
+// and a route may override them. Each override gets a middleware of its own.
 
 import { optionError } from "../../../options/options.ts";
 import { memoize } from "../../../platform/memoize.ts";
-import { isForAll, PER_POLICY } from "./per-policy.ts";
+import { appliesToAnyPolicy, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -19,51 +20,67 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
 ): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
-  const middlewareOf = (override: object) =>
-    create({ ...inherited(defaults, override), ...override } as unknown as Options);
-  // Also without a policy, so that the other defaults are checked at start.
-  const standard = middlewareOf({ policy: defaults.policy ?? (() => []) });
-  const find = memoize(middlewareOf);
+  const createFor = (override: object) => {
+    const options = { ...inheritedDefaults(defaults, override), ...override };
+    return create(options as unknown as Options);
+  };
+  const findOrCreate = memoize(createFor);
+
+  // Without a default policy, this middleware is never used. It is created anyway, to check the defaults at start.
+  const noPolicies = () => [];
+  const defaultMiddleware = createFor({ policy: defaults.policy ?? noPolicies });
+
   return (override) => {
-    if (override === undefined) return defaults.policy === undefined ? undefined : standard;
-    if (override === false) return undefined;
-    if (typeof override !== "object" || override === null) {
-      throw optionError(
-        "route options",
-        'false, or an object such as { policy: "login" }',
-        override,
-      );
+    if (override === undefined) {
+      return defaults.policy === undefined ? undefined : defaultMiddleware;
     }
-    return find(override);
+    if (override === false) return undefined;
+
+    if (typeof override !== "object" || override === null) {
+      const expected = 'false, or an object such as { policy: "login" }';
+      throw optionError("route options", expected, override);
+    }
+    return findOrCreate(override);
   };
 }
 
-/**
- * The options for the default policy must not loosen a route's own policy, such as a login. The caller stays the same.
- */
-function inherited(
-  defaults: { readonly [Field in "policy" | (typeof PER_POLICY)[number]]?: unknown },
-  { policy = defaults.policy }: { policy?: unknown },
-): object {
-  const hasDefault =
-    defaults.policy === undefined ||
-    [defaults.policy].flat().some((name) => [policy].flat().includes(name));
-  const own = { ...defaults };
-  for (const field of hasDefault ? [] : PER_POLICY)
-    if (field !== "key" && isForAll(field, own[field])) own[field] = undefined;
-  return own;
-}
-
-/** Like `createRoutes`, for overrides by name. Checks all of them at once. */
+/** Like `createRoutes`, for overrides that are listed by the name of their route. */
 export function createNamedRoutes<Options extends { readonly policy: unknown }, Middleware>(
   defaults: Defaults<Options>,
   overrides: Readonly<Record<string, RouteOverride<Options>>> | undefined,
   create: (options: Options) => Middleware,
 ): (name: string) => Middleware | undefined {
-  if (defaults.policy === undefined && overrides === undefined)
+  if (defaults.policy === undefined && overrides === undefined) {
     throw optionError("policy", "a policy's name", undefined);
-  const find = createRoutes(defaults, create);
-  const byName = new Map(Object.entries(overrides ?? {}));
-  for (const override of byName.values()) find(override);
-  return (name) => find(byName.get(name));
+  }
+
+  const middlewareFor = createRoutes(defaults, create);
+  const overrideByName = new Map(Object.entries(overrides ?? {}));
+
+  // Create all middlewares now, so that mistakes show at start.
+  for (const override of overrideByName.values()) middlewareFor(override);
+
+  return (name) => middlewareFor(overrideByName.get(name));
+}
+
+/**
+ * Returns the defaults that apply to a route. If the route replaces the default policy, options that were written for
+ * that policy are dropped: a customer's generous `limits` for "api" must not loosen "login". The `key` is kept, because
+ * the caller is still the same.
+ */
+function inheritedDefaults(
+  defaults: PerPolicyOptions & { readonly policy?: unknown },
+  { policy = defaults.policy }: { policy?: unknown },
+): object {
+  const routePolicies = [policy].flat();
+  const keepsDefaultPolicy = [defaults.policy].flat().some((name) => routePolicies.includes(name));
+  if (defaults.policy === undefined || keepsDefaultPolicy) return defaults;
+
+  const inherited = { ...defaults };
+  for (const field of PER_POLICY) {
+    if (field !== "key" && appliesToAnyPolicy(field, inherited[field])) {
+      inherited[field] = undefined;
+    }
+  }
+  return inherited;
 }

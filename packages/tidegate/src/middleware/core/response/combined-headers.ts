@@ -1,4 +1,5 @@
-// The header fields of a response that several policies or middlewares have decided.
+// A response has only one set of RateLimit headers, but several policies or middlewares may have checked its request.
+// This file merges their headers.
 
 import type { Decision } from "../../../decisions/decision.ts";
 import type { PolicyDescription } from "../../../limiter.ts";
@@ -11,13 +12,17 @@ export interface DecisionHeaders {
   readonly headers: RateLimitHeaders;
 }
 
-/** Describes a list of policies as one. If limits have the name in the decision, only the deciding one is listed. */
+/** Describes a list of policies, which were decided together, as one policy with all their limits. */
 export function combineDescriptions(
   descriptions: readonly PolicyDescription[],
   decision: Decision,
 ): PolicyDescription {
   if (descriptions.length === 1) return descriptions[0]!;
+
+  // A policy in shadow mode denies nothing, so clients are not told about it.
   const enforced = descriptions.filter(({ shadow }) => !shadow);
+
+  // The headers refer to the deciding limit by its name, so leave out other policies' limits with that name.
   const limits = enforced.flatMap((policy) =>
     policy.limits.filter(
       ({ name }) => policy.name === decision.policy || name !== decision.limitName,
@@ -27,24 +32,39 @@ export function combineDescriptions(
 }
 
 /**
- * Merges the fields of several middlewares. Those of draft 11 are lists, so each policy adds its items. For items of
- * one name, and for all other fields, a denial wins, or else the decision with the fewest remaining units.
+ * Merges the fields of several middlewares. In draft 11, RateLimit and RateLimit-Policy are lists, so each middleware
+ * adds its items. For items with the same name, and for all other fields, the most restrictive decision wins.
  */
-export function combineHeaders(answers: readonly DecisionHeaders[]): RateLimitHeaders {
-  if (answers.length === 1) return answers[0]!.headers;
-  const room = ({ decision }: DecisionHeaders) => (decision.allowed ? decision.remaining : -1);
-  const tightest = (some: readonly DecisionHeaders[]): RateLimitHeaders =>
-    Object.assign({}, ...some.toSorted((a, b) => room(b) - room(a)).map(({ headers }) => headers));
-  const lists = answers.filter(({ headers }) => headers.RateLimit?.startsWith('"'));
-  if (lists.length === 0) return tightest(answers);
-  // Some clients, such as huggingface_hub, read only the first item.
-  lists.sort((a, b) => Number(a.decision.allowed) - Number(b.decision.allowed));
-  const byName = groupBy(lists, ({ decision }) => decision.limitName);
+export function combineHeaders(checks: readonly DecisionHeaders[]): RateLimitHeaders {
+  if (checks.length === 1) return checks[0]!.headers;
+
+  const merged = mostRestrictiveFields(checks);
+  const withLists = checks.filter(usesDraft11);
+  if (withLists.length === 0) return merged;
+
+  // Denials come first, because some clients, such as huggingface_hub, read only the first item.
+  withLists.sort((a, b) => Number(a.decision.allowed) - Number(b.decision.allowed));
+
+  const policyItems = new Set(withLists.map(({ headers }) => headers["RateLimit-Policy"]));
+  const byLimitName = groupBy(withLists, ({ decision }) => decision.limitName);
+  const limitItems = [...byLimitName.values()].map(
+    (group) => mostRestrictiveFields(group).RateLimit,
+  );
   return {
-    ...tightest(answers),
-    "RateLimit-Policy": [...new Set(lists.map(({ headers }) => headers["RateLimit-Policy"]))].join(
-      ", ",
-    ),
-    RateLimit: [...byName.values()].map((same) => tightest(same).RateLimit).join(", "),
+    ...merged,
+    "RateLimit-Policy": [...policyItems].join(", "),
+    RateLimit: limitItems.join(", "),
   };
+}
+
+/** Only in draft 11 does the field begin with a quoted name, as in `"api";r=5;t=30`. */
+function usesDraft11({ headers }: DecisionHeaders): boolean {
+  return headers.RateLimit?.startsWith('"') ?? false;
+}
+
+/** Takes each field from a denial, or else from the decision with the fewest remaining units. */
+function mostRestrictiveFields(checks: readonly DecisionHeaders[]): RateLimitHeaders {
+  const roomOf = ({ decision }: DecisionHeaders) => (decision.allowed ? decision.remaining : -1);
+  const loosestFirst = checks.toSorted((a, b) => roomOf(b) - roomOf(a));
+  return Object.assign({}, ...loosestFirst.map(({ headers }) => headers));
 }

@@ -1,9 +1,24 @@
-// A denial for people: a sentence, and a page with it for browsers.
+// The default answer to a denied request. A browser gets a small HTML page with one message, and any other client gets
+// a problem document in JSON (RFC 9457).
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { denialProblem, PROBLEM_HEADERS, retryAdvice } from "./problem-details.ts";
 
 export const PAGE_HEADERS = { ...PROBLEM_HEADERS, "Content-Type": "text/html; charset=utf-8" };
+
+interface DenialAnswer {
+  readonly status: 429 | 503;
+  readonly headers: typeof PROBLEM_HEADERS;
+  readonly body: string;
+}
+
+/** Returns the page or the problem document, depending on the request's Accept header. */
+export function denialAnswer(decision: Decision, accept: string | null | undefined): DenialAnswer {
+  const problem = denialProblem(decision);
+  return wantsPage(accept)
+    ? { status: problem.status, headers: PAGE_HEADERS, body: denialPage(decision) }
+    : { status: problem.status, headers: PROBLEM_HEADERS, body: JSON.stringify(problem) };
+}
 
 /**
  * Describes a denial to a person, for example beside a form: "Too many requests. Try again in 37 seconds." A long wait
@@ -14,6 +29,7 @@ export const PAGE_HEADERS = { ...PROBLEM_HEADERS, "Content-Type": "text/html; ch
 export function denialMessage(decision: Decision): string {
   const advice = retryAdvice(decision.retryAfterMs);
   if (decision.retryAfterMs === null) return `This request is not allowed. ${advice}`;
+
   const reason =
     denialProblem(decision).status === 429 ? "Too many requests" : "The service is unavailable";
   return `${reason}. ${advice}`;
@@ -26,7 +42,7 @@ export function wantsPage(accept: string | null | undefined): boolean {
 
 /**
  * Returns the page of a denial. It has no styles, which a content security policy could forbid.
- * @param id of the denial in the service. It is not escaped.
+ * @param id identifies the denial in the Tidegate service. It is not escaped, so it must not come from a client.
  */
 export function denialPage(decision: Decision, id?: string): string {
   const message = denialMessage(decision);
@@ -34,12 +50,4 @@ export function denialPage(decision: Decision, id?: string): string {
     '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">' +
     `<title>${message}</title><h1>${message}</h1>${id ? `<p>${id}</p>` : ""}</html>`
   );
-}
-
-/** Returns the default answer to a denied request: a page for a browser, or else a problem document. */
-export function denialAnswer(decision: Decision, accept: string | null | undefined) {
-  const problem = denialProblem(decision);
-  return wantsPage(accept)
-    ? { status: problem.status, headers: PAGE_HEADERS, body: denialPage(decision) }
-    : { status: problem.status, headers: PROBLEM_HEADERS, body: JSON.stringify(problem) };
 }

@@ -34,8 +34,7 @@ export interface ReducedCapacityProblem {
  */
 export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
   const { retryAfterMs } = decision;
-  // A denial is "fail-open" only if another part of its request was, so a limit has denied it.
-  if (!isCounted(decision) && decision.source !== "fail-open" && retryAfterMs !== null) {
+  if (isDeniedForCapacity(decision)) {
     return {
       type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
       title: "Request cannot be satisfied due to temporary server capacity constraints",
@@ -43,6 +42,7 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
       detail: `The rate limiter is temporarily unavailable. ${retryAdvice(retryAfterMs)}`,
     };
   }
+
   return {
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     title: "Request cannot be satisfied as assigned quota has been exceeded",
@@ -52,13 +52,21 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
   };
 }
 
+/** Whether the limiter denied the request because its store failed or was overloaded, and not because of a limit. */
+function isDeniedForCapacity(decision: Decision): boolean {
+  // "fail-open" never denies. If a denial has that source, the store failed for one policy of a list, and a limit of
+  // another policy has denied the request.
+  const isFromLimit = isCounted(decision) || decision.source === "fail-open";
+  return !isFromLimit && decision.retryAfterMs !== null;
+}
+
 function describeReason(decision: Decision): string {
   if (isBlocked(decision)) return "Your requests are blocked.";
   if (decision.retryAfterMs === null) return "This request is larger than the rate limit allows.";
   return "Too many requests.";
 }
 
-const UNITS = [
+const SECONDS_BY_UNIT = [
   ["days", 86_400],
   ["hours", 3_600],
   ["minutes", 60],
@@ -68,8 +76,13 @@ const UNITS = [
 /** Returns a sentence such as "Try again in 37 seconds." A long wait is rounded up to minutes, hours or days. */
 export function retryAdvice(retryAfterMs: number | null): string {
   if (retryAfterMs === null) return "Retrying will not help.";
+
+  // Use the largest unit that fits twice: "90 seconds" is more exact than "2 minutes".
   const seconds = Math.ceil(retryAfterMs / 1_000);
-  for (const [unit, size] of UNITS)
-    if (seconds >= 2 * size) return `Try again in ${Math.ceil(seconds / size)} ${unit}.`;
+  for (const [unit, unitSeconds] of SECONDS_BY_UNIT) {
+    if (seconds >= 2 * unitSeconds) {
+      return `Try again in ${Math.ceil(seconds / unitSeconds)} ${unit}.`;
+    }
+  }
   return "Try again in 1 second.";
 }

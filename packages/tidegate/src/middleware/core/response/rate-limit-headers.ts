@@ -1,13 +1,17 @@
 // Formats a decision as HTTP header fields. The standard is still an Internet-Draft, so callers can choose its
-// version. Nothing here depends on a clock or a framework.
+// version. Nothing here depends on a clock or a framework. With 5 of 100 units left, the newest version is:
+//
+//   RateLimit-Policy: "api";q=100;w=60
+//   RateLimit: "api";r=5;t=30
 
 import { isPermits } from "../../../algorithms/dispatch.ts";
 import type { Decision } from "../../../decisions/decision.ts";
-import { TidegateError } from "../../../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../../../limiter.ts";
 import { MAX_WAIT_MS } from "../../../options/duration.ts";
 import { optionError } from "../../../options/options.ts";
 import { memoize } from "../../../platform/memoize.ts";
+import { resetSeconds, secondsUntilMore, wholeSeconds } from "./reset-time.ts";
+import { structuredInteger, structuredString } from "./structured-fields.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
 export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";
@@ -53,63 +57,15 @@ export function rateLimitHeaders(
       "write rateLimitHeaders(decision, limiter.describe(decision.policy, decision.key))";
     throw optionError("description", "the result of limiter.describe()", description, remedy);
   }
+
   return version === "draft-11"
     ? writeDraft11(decision, description)
-    : writeOlder(decision, description, version);
+    : writeOlderFormat(decision, description, version);
 }
 
 /** Returns only the fields that tell a denied client when to retry, or not to retry. */
 export function retryHeaders(decision: Decision, description: PolicyDescription): RateLimitHeaders {
   return decision.allowed ? {} : withoutQuota(writeDraft11(decision, description));
-}
-
-function withoutQuota({ RateLimit: _, "RateLimit-Policy": __, ...retry }: RateLimitHeaders) {
-  return retry;
-}
-
-/**
- * The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. They
- * are left out if no wait helps: they require a reset, and clients would retry then.
- */
-function writeOlder(
-  decision: Decision,
-  description: PolicyDescription,
-  version: HeaderVersion | "legacy",
-): RateLimitHeaders {
-  const draft11 = writeDraft11(decision, description);
-  const retry = withoutQuota(draft11);
-  if (draft11.RateLimit === undefined || decision.retryAfterMs === null) return retry;
-  const limit = String(decision.limit);
-  const remaining = String(decision.remaining);
-  const reset = retry["Retry-After"] ?? String(resetSeconds(decision, description));
-  const three = (prefix: string) => ({
-    [`${prefix}-Limit`]: limit,
-    [`${prefix}-Remaining`]: remaining,
-    [`${prefix}-Reset`]: reset,
-  });
-  if (version === "legacy") return { ...three("X-RateLimit"), ...retry };
-  const bound = description.limits.find(({ name }) => name === decision.limitName);
-  const hasWindow = bound !== undefined && !isPermits(bound);
-  return {
-    ...(hasWindow ? { "RateLimit-Policy": `${limit};w=${windowSeconds(bound)}` } : {}),
-    ...(version === "draft-6"
-      ? three("RateLimit")
-      : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
-    ...retry,
-  };
-}
-
-/**
- * Returns the reset of the older formats and of Envoy's protocol. After a denial, or if nothing is left, clients wait
- * for it, so it is then the time to call again.
- */
-export function resetSeconds(decision: Decision, { limits }: PolicyDescription): number {
-  if (!decision.allowed) return wholeSeconds(decision.retryAfterMs ?? MAX_WAIT_MS);
-  const unused = Math.ceil(decision.resetAfterMs / 1_000);
-  if (decision.remaining > 0) return unused;
-  const bound = limits.find(({ name }) => name === decision.limitName);
-  const more = secondsUntilMore(decision, bound) ?? unused;
-  return Math.min(Math.max(more, wholeSeconds(decision.retryAfterMs ?? 0)), unused);
 }
 
 /**
@@ -128,58 +84,104 @@ export function resetSeconds(decision: Decision, { limits }: PolicyDescription):
  */
 function writeDraft11(decision: Decision, description: PolicyDescription): RateLimitHeaders {
   if (description.shadow) return {};
-  const { field, limits } = prepare(description);
-  const bound = limits.find(({ limit }) => limit.name === decision.limitName);
-  const start = bound?.itemStart ?? itemStartOf(decision.limitName);
-  const seconds = secondsUntilMore(decision, bound?.limit);
-  const policies =
-    decision.limit > 0 || bound !== undefined
-      ? field
-      : `${field}${field && ", "}${structuredString(decision.limitName)};q=0`;
-  const quota =
-    policies === ""
-      ? {}
-      : { "RateLimit-Policy": policies, RateLimit: limitItem(start, decision.remaining, seconds) };
+
+  const quota = quotaFields(decision, description);
   const { allowed, retryAfterMs } = decision;
   if (allowed) return quota;
   if (retryAfterMs === null) return { ...quota, ...NO_RETRY };
-  return {
-    ...quota,
-    "Retry-After": String(wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS))),
-    ...(retryAfterMs > MAX_WAIT_MS && NO_RETRY),
-  };
+
+  const retryAfter = String(wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS)));
+  const headers = { ...quota, "Retry-After": retryAfter };
+  return retryAfterMs > MAX_WAIT_MS ? { ...headers, ...NO_RETRY } : headers;
 }
 
 const NO_RETRY = { "X-Should-Retry": "false" } as const;
 
+/** Returns RateLimit-Policy with all limits, and RateLimit for the one that the decision describes. */
+function quotaFields(decision: Decision, description: PolicyDescription): RateLimitHeaders {
+  const { policyField, limits } = preformat(description);
+  const deciding = limits.find(({ limit }) => limit.name === decision.limitName);
+  const start = deciding?.itemStart ?? itemStartOf(decision.limitName);
+  const seconds = secondsUntilMore(decision, deciding?.limit);
+
+  // A block has a limit of 0, and is not among the limits of the policy. So it needs an item of its own.
+  const isOrdinaryLimit = decision.limit > 0 || deciding !== undefined;
+  const policies = isOrdinaryLimit ? policyField : withBlockItem(policyField, decision.limitName);
+  if (policies === "") return {};
+
+  return { "RateLimit-Policy": policies, RateLimit: limitItem(start, decision.remaining, seconds) };
+}
+
+function withBlockItem(policyField: string, name: string): string {
+  const item = `${structuredString(name)};q=0`;
+  return policyField === "" ? item : `${policyField}, ${item}`;
+}
+
+/** The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. */
+function writeOlderFormat(
+  decision: Decision,
+  description: PolicyDescription,
+  version: HeaderVersion | "legacy",
+): RateLimitHeaders {
+  const draft11 = writeDraft11(decision, description);
+  const retry = withoutQuota(draft11);
+
+  // These formats require a reset, at which clients would retry. So they are left out if no wait helps.
+  if (draft11.RateLimit === undefined || decision.retryAfterMs === null) return retry;
+
+  const limit = String(decision.limit);
+  const remaining = String(decision.remaining);
+  const reset = retry["Retry-After"] ?? String(resetSeconds(decision, description));
+  const separateFields = (prefix: string) => ({
+    [`${prefix}-Limit`]: limit,
+    [`${prefix}-Remaining`]: remaining,
+    [`${prefix}-Reset`]: reset,
+  });
+  if (version === "legacy") return { ...separateFields("X-RateLimit"), ...retry };
+
+  const deciding = description.limits.find(({ name }) => name === decision.limitName);
+  const hasWindow = deciding !== undefined && !isPermits(deciding);
+  const policy = hasWindow ? { "RateLimit-Policy": `${limit};w=${windowSeconds(deciding)}` } : {};
+  const quota =
+    version === "draft-6"
+      ? separateFields("RateLimit")
+      : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` };
+  return { ...policy, ...quota, ...retry };
+}
+
+function withoutQuota(headers: RateLimitHeaders): RateLimitHeaders {
+  const { RateLimit: _limit, "RateLimit-Policy": _policy, ...retry } = headers;
+  return retry;
+}
+
+/** The parts of the headers that do not depend on a decision. */
+interface Preformatted {
+  /** RateLimit-Policy; "" for a key without a limit. */
+  readonly policyField: string;
+  readonly limits: readonly { readonly limit: LimitDescription; readonly itemStart: string }[];
+}
+
+// A limiter returns the same frozen description of a policy every time, so it is formatted only once.
+const preformat = /* @__PURE__ */ memoize(
+  ({ limits }: PolicyDescription): Preformatted => ({
+    policyField: limits.map(policyItem).join(", "),
+    limits: limits.map((limit) => ({ limit, itemStart: itemStartOf(limit.name) })),
+  }),
+);
+
+/** Returns the constant start of an item of RateLimit, such as `"api";r=`. */
 function itemStartOf(name: string): string {
   return `${structuredString(name)};r=`;
 }
 
 /** Preformatted `;t=0` to `;t=60`. A lookup is faster than formatting. */
-const TIMES = /* @__PURE__ */ Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
+const TIME_PARAMETERS = /* @__PURE__ */ Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
 
 function limitItem(start: string, remaining: number, seconds: number | undefined): string {
   const item = start + structuredInteger(remaining);
-  return seconds === undefined
-    ? item
-    : item + (TIMES[seconds] ?? `;t=${structuredInteger(seconds)}`);
+  if (seconds === undefined) return item;
+  return item + (TIME_PARAMETERS[seconds] ?? `;t=${structuredInteger(seconds)}`);
 }
-
-/** The parts of the headers that do not depend on a decision. */
-interface Prepared {
-  /** RateLimit-Policy; "" for a key without a limit. */
-  readonly field: string;
-  readonly limits: readonly { readonly limit: LimitDescription; readonly itemStart: string }[];
-}
-
-// A limiter returns the same frozen description of a policy every time, so it is prepared once.
-const prepare = /* @__PURE__ */ memoize(
-  ({ limits }: PolicyDescription): Prepared => ({
-    field: limits.map(policyItem).join(", "),
-    limits: limits.map((limit) => ({ limit, itemStart: itemStartOf(limit.name) })),
-  }),
-);
 
 function policyItem(limit: LimitDescription): string {
   const item = `${structuredString(limit.name)};q=${structuredInteger(limit.limit)}`;
@@ -195,86 +197,10 @@ const DAY_SECONDS = 86_400;
 function windowSeconds({ algorithm, windowMs }: LimitDescription): number {
   const seconds = wholeSeconds(windowMs);
   if (algorithm !== "calendar-window") return seconds;
-  // Months and years are described by their shortest length. The longest is sent, because it understates the rate.
+
+  // A description has the shortest length of a month or a year. Send the longest, because that understates the rate.
   const days = seconds / DAY_SECONDS;
-  return (days === 28 ? 31 : days === 365 ? 366 : days) * DAY_SECONDS;
-}
-
-/** Returns the whole seconds until the most restrictive limit has room again, or undefined if that is unknown. */
-function secondsUntilMore(
-  decision: Decision,
-  bound: LimitDescription | undefined,
-): number | undefined {
-  const { limit, remaining, resetAfterMs, retryAfterMs } = decision;
-  const unused = remaining > 0 && remaining >= limit;
-  if (unused || resetAfterMs <= 0 || retryAfterMs === null) return undefined;
-  if (bound !== undefined && isPermits(bound)) return undefined;
-  if (retryAfterMs > 0) return wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS));
-  return wholeSeconds(bound === undefined ? resetAfterMs : untilMoreMs(bound, decision));
-}
-
-/** Returns the milliseconds until the limit has one more unit; the longest, if the decision leaves several possible. */
-function untilMoreMs(bound: LimitDescription, decision: Decision): number {
-  const { limit, remaining, resetAfterMs, nextUnitAfterMs } = decision;
-  if (nextUnitAfterMs !== undefined) return nextUnitAfterMs;
-  const used = limit - remaining;
-  switch (bound.algorithm) {
-    case "token-bucket":
-    case "leaky-bucket":
-      // All `used` units are back after resetAfterMs, one by one, so the first comes `used - 1` steps earlier.
-      return resetAfterMs - ((used - 1) * bound.windowMs) / limit;
-    case "sliding-window":
-      return untilMoreOfCountersMs(bound, decision, used);
-    default:
-      // The end of the window. For a log, only the time when its last entry expires is available.
-      return resetAfterMs;
-  }
-}
-
-/**
- * For the two counters of a sliding window. Units of the previous window return until this window ends; units of this
- * window return during the next. The decision does not show which counter `used` comes from, so the slower case is
- * assumed.
- */
-function untilMoreOfCountersMs(
-  { windowMs }: LimitDescription,
-  { remaining, resetAfterMs }: Decision,
-  used: number,
-): number {
-  // The key may be in debt, which `used` does not show.
-  if (remaining === 0) return resetAfterMs;
-  const endsMs = resetAfterMs - windowMs;
-  return endsMs > 0 ? endsMs + windowMs / used : resetAfterMs / used;
-}
-
-function wholeSeconds(milliseconds: number): number {
-  return Math.max(1, Math.ceil(milliseconds / 1_000));
-}
-
-const INTEGER_MAX = 999_999_999_999_999;
-
-/** Converts a number to an integer that the fields allow: 0 or more, with up to 15 digits (RFC 9651 §3.3.1). */
-function structuredInteger(value: number): number {
-  if (!(value > 0)) return 0;
-  return Math.min(Math.floor(value), INTEGER_MAX);
-}
-
-/** Printable ASCII without quotes and backslashes, as nearly all names are. */
-const PLAIN = /^[ !#-[\]-~]*$/;
-const PRINTABLE = /^[ -~]*$/;
-
-/**
- * Formats a String of RFC 9651 §3.3.3.
- * @throws TidegateError INVALID_OPTION if the text is not printable ASCII. Names that a limiter has checked always are.
- */
-function structuredString(value: string): string {
-  if (PLAIN.test(value)) return `"${value}"`;
-  if (!PRINTABLE.test(value)) {
-    throw new TidegateError(
-      "INVALID_OPTION",
-      `a limit's name must be printable ASCII to be sent in a header, got ${JSON.stringify(value)}`,
-      { field: "name" },
-    );
-  }
-  return `"${value.replace(/["\\]/g, "\\$&")}"`;
+  if (days === 28) return 31 * DAY_SECONDS;
+  if (days === 365) return 366 * DAY_SECONDS;
+  return days * DAY_SECONDS;
 }

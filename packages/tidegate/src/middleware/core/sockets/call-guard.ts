@@ -3,11 +3,13 @@
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../../../options/duration.ts";
-import { logError } from "../../../runtime/warnings.ts";
 import type { ManualExchange, RequestOutcome } from "../exchange.ts";
-import { Guard, PROCEED } from "../guard.ts";
+import type { Framework } from "../framework.ts";
+import { Guard } from "../guard.ts";
+import { PROCEED } from "../guard-result.ts";
 import type { CommonOptions, ProxyOptions } from "../options/options.ts";
 import type { RefundWhen } from "../options/refund-when.ts";
+import { reportError } from "../report-error.ts";
 import { denialProblem } from "../response/problem-details.ts";
 
 /** The reason that a client receives. It never contains the key or the message of an error. */
@@ -41,63 +43,53 @@ type Choice<Answer> = Answer | symbol | void;
 /** A request that must not proceed. */
 export interface Denied<Answer> {
   readonly denial: Denial;
-  /** The result of `onDenied`. */
+  /** The result of `onDenied`, to be sent instead of the default answer. */
   readonly answer?: Answer | undefined;
 }
 
+/** "gone" means that the client has disconnected, so the request must neither proceed nor be answered. */
 export type Verdict<Answer> = "proceed" | "gone" | Denied<Answer>;
 
-/** For `isAnswer`. Throws if the value cannot be serialized, so that the error reaches `onError` and not the server. */
-export function requireJson(value: unknown): true {
-  JSON.stringify(value);
-  return true;
-}
-
-/** Passes an error to `onError`. Never rejects, because that would end the process. */
-export async function reportError<Request>(
-  { onError = logError }: { readonly onError?: (error: unknown, request: Request) => unknown },
-  error: unknown,
+/** Decides a request, and never rejects. The caller ends `exchange` when the request is over, to release its permit. */
+export type CallGuard<Request, Answer, Result extends RequestOutcome> = (
   request: Request,
-): Promise<void> {
-  try {
-    await onError(error, request);
-  } catch (failure) {
-    logError(failure);
-  }
+  exchange: ManualExchange<Result>,
+) => Promise<Verdict<Answer>>;
+
+/** The differences between ws, Socket.IO and gRPC. */
+interface Protocol<Request> extends Pick<Framework<Request, never>, "clientIp" | "hasBacklog"> {
+  /**
+   * Whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such as the socket
+   * from `socket.disconnect()`. If this throws, the error goes to `onError`.
+   */
+  readonly isAnswer: (result: unknown) => boolean;
+  /** Names of the options besides those in CallGuardOptions. */
+  readonly extraOptions?: readonly string[];
 }
 
-/**
- * Creates a function that decides requests. It never rejects.
- * @param isAnswer whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such
- * as the socket from `socket.disconnect()`.
- * @param extraOptions names of further options.
- * @param hasBacklog see Framework.
- */
 export function createCallGuard<Request extends object, Answer, Result extends RequestOutcome>(
   options: CallGuardOptions<Request, Answer, Result>,
-  clientIp: (request: Request) => string,
-  isAnswer: (result: unknown) => boolean,
-  { extraOptions = [] as readonly string[], hasBacklog = false } = {},
-): (request: Request, exchange: ManualExchange<Result>) => Promise<Verdict<Answer>> {
-  const guard = new Guard<Request, ManualExchange<Result>>(
-    {
-      options: ["trustProxy", "onError", ...extraOptions],
-      hasBacklog,
-      clientIp,
-      exchange: (_request, exchange) => exchange,
-    },
-    options,
-  );
+  { clientIp, isAnswer, extraOptions = [], hasBacklog = false }: Protocol<Request>,
+): CallGuard<Request, Answer, Result> {
+  // These servers have no response object, so the exchange takes its place.
+  const framework: Framework<Request, ManualExchange<Result>> = {
+    extraOptions: ["trustProxy", "onError", ...extraOptions],
+    hasBacklog,
+    clientIp,
+    exchange: (_request, exchange) => exchange,
+  };
+  const guard = new Guard(framework, options);
+
   return async (request, exchange) => {
     try {
-      const verdict = await guard.decide(request, exchange);
-      if (typeof verdict === "string") return verdict;
-      const answer = await options.onDenied?.(request, verdict, () => PROCEED);
+      const result = await guard.decide(request, exchange);
+      if (result === "proceed" || result === "gone") return result;
+
+      const answer = await options.onDenied?.(request, result, () => PROCEED);
       if (answer === PROCEED) return "proceed";
-      const { status, detail } = denialProblem(verdict);
-      const waitMs = verdict.retryAfterMs ?? Number.POSITIVE_INFINITY;
+
       return {
-        denial: { status, detail, retryAfterMs: waitMs > MAX_WAIT_MS ? null : waitMs },
+        denial: toDenial(result),
         answer: isAnswer(answer) ? (answer as Answer) : undefined,
       };
     } catch (error) {
@@ -105,4 +97,16 @@ export function createCallGuard<Request extends object, Answer, Result extends R
       return { denial: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
     }
   };
+}
+
+function toDenial(decision: Decision): Denial {
+  const { status, detail } = denialProblem(decision);
+  const { retryAfterMs } = decision;
+  const canWait = retryAfterMs !== null && retryAfterMs <= MAX_WAIT_MS;
+  return { status, detail, retryAfterMs: canWait ? retryAfterMs : null };
+}
+
+/** Throws if an answer cannot be serialized. Call it in `isAnswer`, or the error would surface in the server later. */
+export function requireJson(answer: unknown): void {
+  JSON.stringify(answer);
 }

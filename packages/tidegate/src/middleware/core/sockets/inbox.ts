@@ -1,4 +1,5 @@
-// The messages of one socket. They are decided concurrently, and delivered in the order of their arrival.
+// Keeps the messages of one socket in order. Each message is checked as soon as it arrives, and the checks may finish
+// in any order. An allowed message reaches its handler only after all earlier ones have been delivered or denied.
 
 import { ManualExchange, type RequestOutcome } from "../exchange.ts";
 import type { Denied, Verdict } from "./call-guard.ts";
@@ -6,27 +7,28 @@ import type { Denied, Verdict } from "./call-guard.ts";
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
 const MAX_OPEN = 10_000;
 /** Maximum size of the messages that wait behind the first. The server's own setting bounds a single message. */
-const MAX_WAITING_BYTES = 32 * 2 ** 20;
+const MAX_QUEUED_BYTES = 32 * 2 ** 20;
 
-/** A message that waits. `deliver` is set once it is allowed. */
-interface WaitingMessage {
+interface QueuedMessage {
   readonly bytes: number;
+  /** Set once the message is allowed. */
   deliver?: () => void;
 }
 
-/** The steps for one message. */
+/** The steps for one message. Its `exchange` signals that the message is over, which releases a concurrency permit. */
 interface InboxSteps<Answer, Result extends RequestOutcome> {
   decide(exchange: ManualExchange<Result>): Promise<Verdict<Answer>> | "proceed";
-  /** Calls the handler, and ends the exchange if it is watched. */
+  /** Calls the handler. If the exchange is watched, it must end it when the handler has finished. */
   deliver(exchange: ManualExchange<Result>): void;
   deny(denied: Denied<Answer>): void;
 }
 
 export class Inbox<Result extends RequestOutcome> {
+  /** The messages that have not been delivered yet, in the order of their arrival. */
+  readonly #queue = new Set<QueuedMessage>();
+  #queuedBytes = 0;
+  /** The exchanges of the queued messages, and of delivered ones whose permit or refund still waits for the handler. */
   readonly #open = new Set<ManualExchange<Result>>();
-  /** Messages in the order of their arrival. */
-  readonly #waiting = new Set<WaitingMessage>();
-  #waitingBytes = 0;
   #hasOverflowed = false;
   readonly #unanswered: Result;
 
@@ -35,9 +37,13 @@ export class Inbox<Result extends RequestOutcome> {
     this.#unanswered = unanswered;
   }
 
-  /** Whether there is room for a message. If not, close the socket: no later message may follow a dropped one. */
+  /**
+   * Call it before each `receive`, and close the socket if it returns false. From then on it always returns false,
+   * because no later message may follow a dropped one.
+   */
   accepts(): boolean {
-    this.#hasOverflowed ||= this.#open.size >= MAX_OPEN || this.#waitingBytes >= MAX_WAITING_BYTES;
+    const isFull = this.#open.size >= MAX_OPEN || this.#queuedBytes >= MAX_QUEUED_BYTES;
+    if (isFull) this.#hasOverflowed = true;
     return !this.#hasOverflowed;
   }
 
@@ -46,50 +52,78 @@ export class Inbox<Result extends RequestOutcome> {
     { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    const entry: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : estimateSize(data) };
-    this.#waitingBytes += entry.bytes;
     this.#open.add(exchange);
-    this.#waiting.add(entry);
+    const message = this.#enqueue(data);
+
     const verdict = await decide(exchange);
     if (verdict === "proceed") {
-      entry.deliver = () => {
+      message.deliver = () => {
         deliver(exchange);
-        if (exchange.isWatched) exchange.onceOver(() => this.#open.delete(exchange));
-        else this.#open.delete(exchange);
+        this.#forgetWhenOver(exchange);
       };
     } else {
-      this.#waiting.delete(entry);
-      this.#waitingBytes -= entry.bytes;
+      this.#dequeue(message);
       this.#open.delete(exchange);
       exchange.end(this.#unanswered);
       if (verdict !== "gone") deny(verdict);
     }
-    for (const first of this.#waiting) {
-      if (first.deliver === undefined) break;
-      this.#waiting.delete(first);
-      this.#waitingBytes -= first.bytes;
-      first.deliver();
-    }
+
+    this.#deliverInOrder();
   }
 
   /** Releases the permits and ends the waits of all messages. */
   close(): void {
     for (const exchange of this.#open) exchange.end(this.#unanswered);
   }
+
+  #enqueue(data: unknown): QueuedMessage {
+    const message = { bytes: this.#queue.size === 0 ? 0 : estimateSize(data) };
+    this.#queue.add(message);
+    this.#queuedBytes += message.bytes;
+    return message;
+  }
+
+  #dequeue(message: QueuedMessage): void {
+    this.#queue.delete(message);
+    this.#queuedBytes -= message.bytes;
+  }
+
+  /** Delivers the messages at the front of the queue, up to the first one that is still undecided. */
+  #deliverInOrder(): void {
+    for (const message of this.#queue) {
+      if (message.deliver === undefined) return;
+      this.#dequeue(message);
+      message.deliver();
+    }
+  }
+
+  #forgetWhenOver(exchange: ManualExchange<Result>): void {
+    if (exchange.isWatched) {
+      exchange.onceOver(() => this.#open.delete(exchange));
+    } else {
+      this.#open.delete(exchange);
+    }
+  }
 }
 
-/** Estimates the memory of a message, in bytes. Without recursion, because the client chooses the depth. */
+/** Estimates the memory of a message, in bytes. It uses no recursion, because the client chooses the depth. */
 function estimateSize(data: unknown): number {
   let bytes = 0;
-  // A set, because an earlier middleware may have added an object with cycles.
+
+  // The loop also visits the objects that it adds. A set ends cycles, which an earlier middleware may have created.
   const objects = new Set<object>([[data]]);
   for (const object of objects) {
     for (const [name, value] of Object.entries(object)) {
       bytes += 8 + name.length;
-      if (typeof value === "string") bytes += value.length;
-      else if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) bytes += value.byteLength;
-      else if (value instanceof Blob) bytes += value.size;
-      else if (typeof value === "object" && value !== null) objects.add(value);
+      if (typeof value === "string") {
+        bytes += value.length;
+      } else if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+        bytes += value.byteLength;
+      } else if (value instanceof Blob) {
+        bytes += value.size;
+      } else if (typeof value === "object" && value !== null) {
+        objects.add(value);
+      }
     }
   }
   return bytes;

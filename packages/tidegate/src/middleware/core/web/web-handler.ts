@@ -1,23 +1,15 @@
-// Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
+// Adds a rate limit to a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
 import { headersKey } from "../client-key.ts";
-import { Guard, headersOf } from "../guard.ts";
+import { Guard } from "../guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "../options/options.ts";
 import type { RefundWhen } from "../options/refund-when.ts";
-import { lastDecision, setVisit } from "../visit.ts";
-import {
-  CLIENT_GONE,
-  denialResponse,
-  fingerprintOf,
-  WEB,
-  type WebClient,
-  WebExchange,
-  type WebOutcome,
-  webKey,
-  withHeaders,
-} from "./web-exchange.ts";
+import { forgetVisit, headersOf, lastDecision } from "../visit.ts";
+import { type WebClient, webKey } from "./web-client.ts";
+import { CLIENT_GONE, WebExchange, type WebOutcome } from "./web-exchange.ts";
+import { denialResponse, fingerprintOf, WEB, withHeaders } from "./web-framework.ts";
 
 /** Options of `withRateLimit()`. `Input` and `Rest` are the parameters of the handler. */
 export interface RateLimitOptions<
@@ -39,10 +31,13 @@ export interface RateLimitOptions<
   readonly refundWhen?: RefundWhen<(request: Input, outcome: WebOutcome) => boolean, Name>;
 }
 
-/** The requests in progress. */
+/** For each request in progress, the sources of its IP address. `clientIp(request)` has no other way to reach them. */
 const clients = sharedByCopies("webClients", () => new WeakMap<Request, WebClient>());
 
-/** Limits a handler, which also receives the exchange. */
+/**
+ * Returns a handler that checks each request first.
+ * @param handler also receives the exchange, whose end releases the request's concurrency permit.
+ */
 export function limitHandler<Input extends Request, Rest extends unknown[]>(
   handler: (request: Input, rest: Rest, exchange: WebExchange) => Promise<Response>,
   options: RateLimitOptions<string, Input, Rest>,
@@ -52,35 +47,43 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
     options,
   );
   const { ip, onDenied } = options;
+
   return async function rateLimited(request, ...rest) {
+    // Limited handlers can be nested. The inner one then inherits the sources of the address from the outer one.
     const outer = clients.get(request);
-    // Tests often send the same Request again.
-    if (outer === undefined) setVisit(request, undefined);
-    const server = rest[0] ?? outer?.server;
+    const isOutermost = outer === undefined;
     clients.set(request, {
       request,
-      server,
+      server: rest[0] ?? outer?.server,
       ip: ip ? () => ip(request, ...rest) : outer?.ip,
     });
+
+    // Tests often send the same Request again, so drop the decisions of its previous run.
+    if (isOutermost) forgetVisit(request);
+
+    // In Cloudflare Workers, the arguments are (request, env, context).
     const exchange = new WebExchange(request, () => rest[1]);
     const next = () => handler(request, rest, exchange);
     try {
-      const verdict = await guard.decide(request, exchange);
-      if (verdict === "gone") return new Response(null, { status: CLIENT_GONE });
+      const result = await guard.decide(request, exchange);
+      if (result === "gone") return new Response(null, { status: CLIENT_GONE });
+
       const response =
-        verdict === "proceed"
+        result === "proceed"
           ? await next()
-          : ((await onDenied?.(request, verdict, next)) ?? denialResponse(request, verdict));
-      if (response !== undefined)
-        return await exchange.until(withHeaders(response, headersOf(request)));
+          : ((await onDenied?.(request, result, next)) ?? denialResponse(request, result));
+
       // After an upgrade to WebSocket, a handler of Bun returns nothing.
-      exchange.end({ status: 101, sent: true });
-      return response;
+      if (response === undefined) {
+        exchange.end({ status: 101, sent: true });
+        return response;
+      }
+      return await exchange.endAfter(withHeaders(response, headersOf(request)));
     } catch (error) {
       exchange.end({ status: 500, sent: true });
       throw error;
     } finally {
-      if (outer === undefined) clients.delete(request);
+      if (isOutermost) clients.delete(request);
     }
   };
 }
@@ -108,17 +111,18 @@ export function clientIp(
     readonly ipv6Prefix?: number;
   },
 ): string;
-// With a declared second parameter, `key: clientIp` would receive the name of the policy.
+// The rest parameter keeps `clientIp.length` at 1. As the option `key`, a function that declares two parameters would
+// receive the name of the policy in the second.
 export function clientIp(
   source: Request | Pick<Headers, "get">,
   ...[options]: [ProxyOptions?]
 ): string {
-  if (!(source && "url" in source)) return headersKey(source, options);
+  const isRequest = source && "url" in source;
+  if (!isRequest) return headersKey(source, options);
   if (options !== undefined) return headersKey(source.headers, options);
-  return webKey(
-    source,
-    clients.get(source) ?? { request: source, server: undefined, ip: undefined },
-  );
+
+  const client = clients.get(source) ?? { request: source, server: undefined, ip: undefined };
+  return webKey(source, client);
 }
 
 /**

@@ -1,0 +1,100 @@
+// Prepares the questions that a middleware puts to the limiter. There is one for each policy of an incoming request:
+// may this key spend this cost?
+
+import { hasTrait, type Limit } from "../../algorithms/algorithms.ts";
+import { TidegateError } from "../../errors.ts";
+import type { CheckRequest, Cost, Limiter, PolicyDescription, Requests } from "../../limiter.ts";
+import { invalid, show } from "../../options/problem.ts";
+import { memoize } from "../../platform/memoize.ts";
+import { validateCost } from "../../policy/request.ts";
+import { reportOnce, type Warn } from "./misuse.ts";
+import type { AnyOptions } from "./options/options.ts";
+import { optionalValueFor, valueFor } from "./options/per-policy.ts";
+
+type PolicyRequest = CheckRequest & { readonly policy: string };
+
+export interface Question {
+  readonly request: PolicyRequest;
+  /** The limits that apply to the key, for the headers. */
+  readonly description: PolicyDescription;
+  /** Whether a `check` is enough, because the request neither waits in a queue nor holds a concurrency permit. */
+  readonly isPlain: boolean;
+}
+
+/**
+ * Evaluates the options `cost`, `plan` and `limits` for an incoming request, and returns the question for one policy.
+ * @param known includes the cost if the caller has evaluated it already.
+ */
+export async function resolveQuestion<Request>(
+  request: Request,
+  known: { readonly policy: string; readonly key: string; readonly cost: Cost | undefined },
+  options: AnyOptions<Request>,
+  warn: Warn,
+): Promise<Question> {
+  const { policy, key } = known;
+  const cost =
+    known.cost ?? (await valueFor<Cost, Request>(options.cost, request, policy, () => 1));
+  validateCost(cost);
+
+  const plan = await optionalValueFor<string, Request>(options.plan, request, policy);
+  const limits = await optionalValueFor<readonly Limit[], Request>(options.limits, request, policy);
+  return createQuestionForAnyPlan(options.limiter, { policy, key, cost, plan, limits }, warn);
+}
+
+/** A caller whose plan does not exist should be neither locked out nor unlimited, so it gets the default limits. */
+export function createQuestionForAnyPlan(
+  limiter: Limiter,
+  request: PolicyRequest,
+  warn: Warn,
+): Question {
+  try {
+    return createQuestion(limiter, request);
+  } catch (error) {
+    const isUnknownPlan = error instanceof TidegateError && error.problem?.isUnknownPlan;
+    if (!isUnknownPlan) throw error;
+
+    const message = `Using the default limits of policy ${request.policy} for an unknown plan: ${error.message}`;
+    reportOnce(warn, "TIDEGATE_UNKNOWN_PLAN", message, request.policy);
+    return createQuestion(limiter, { ...request, plan: undefined });
+  }
+}
+
+/** Looks up the limits of a request. Throws if its plan does not exist. */
+export function createQuestion(limiter: Limiter, request: PolicyRequest): Question {
+  const description = limiter.describe(request.policy, request.key, request);
+  // The names differ if the requested policy does not exist, and the limiter's default policy stands in for it.
+  const policy = description.name;
+
+  // A client of the service may describe a key as unlimited although its override has ended: it receives that news
+  // only with the next decision. So be prepared for the policy's own limits.
+  const expected = description.limits.length > 0 ? description : limiter.describe(policy);
+
+  return {
+    request: policy === request.policy ? request : { ...request, policy },
+    description,
+    isPlain: request.cost === 0 || hasPlainLimits(expected),
+  };
+}
+
+// Cached for speed: descriptions are frozen, and V8 searches frozen arrays slowly.
+const hasPlainLimits = memoize(
+  ({ limits }: PolicyDescription) =>
+    !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays"),
+);
+
+/** Returns the argument for the limiter: one request, or a list that is decided as one. */
+export function requestsOf(questions: readonly Question[]): Requests {
+  return questions.length === 1 ? questions[0]!.request : questions.map(({ request }) => request);
+}
+
+/** Converts the result of the application's key function to a string, or throws INVALID_REQUEST. */
+export function validateKey(key: unknown): string {
+  if (typeof key === "string" && key.length > 0) return key;
+  // Numbers beyond the safe range are rounded, so two users could share a key.
+  if (Number.isSafeInteger(key) || typeof key === "bigint") return String(key);
+
+  const expected = `a non-empty string or a whole number, but the key function returned ${show(key)}`;
+  const remedy =
+    "return a key for every request, such as clientIp(req) for anonymous callers, or exclude requests with skip";
+  throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");
+}

@@ -1,0 +1,71 @@
+// Decides a request for which a plain check is not enough: it may have to wait in a queue, hold a concurrency permit
+// while it runs, or be refunded afterwards. Such a request keeps a reservation until its response is over.
+
+import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
+import type { Decision } from "../../decisions/decision.ts";
+import type { Limiter, Reservation } from "../../limiter.ts";
+import type { QueueHints } from "../../policy/request.ts";
+import type { Exchange } from "./exchange.ts";
+import { type Question, requestsOf } from "./question.ts";
+
+interface ReserveOptions extends QueueHints {
+  /** Called when the response is over. Returns for each question whether its units are refunded. */
+  readonly findRefunds?: () => boolean[];
+}
+
+/**
+ * Resolves with a denial, or as soon as the request may proceed: after its delay, and with its permits.
+ * @param questions one for each policy of the request.
+ * @param exchange reports the end of the response, or a disconnect.
+ * @returns undefined if the client disconnected while it waited.
+ */
+export function reserveUntilOver(
+  limiter: Limiter,
+  questions: readonly Question[],
+  exchange: Exchange,
+  { findRefunds, maxQueueMs }: ReserveOptions,
+): Promise<Decision | undefined> {
+  const disconnect = new AbortController();
+  const stopWatching = exchange.onceOver(() => {
+    if (exchange.abandoned()) disconnect.abort();
+  });
+
+  const decided = new Promise<Decision | undefined>((resolve, reject) => {
+    // The limiter keeps a reservation alive only until this callback has finished. So the callback lets the request
+    // proceed at once, and then stays pending until the response is over.
+    const holdReservation = (reservation: Reservation) => {
+      resolve(reservation);
+
+      const holdsNothing = reservation.ttlMs === 0;
+      const dependsOnEnd = findRefunds !== undefined || reservation.permitTtlMs > 0;
+      if (holdsNothing || !dependsOnEnd) return undefined;
+
+      return new Promise((finish) => {
+        exchange.onceOver(() => finish(settle(limiter, reservation, findRefunds)));
+      });
+    };
+
+    const { signal } = disconnect;
+    scheduleSoon(limiter, requestsOf(questions), holdReservation, { signal, maxQueueMs }).then(
+      resolve,
+      (error) => (error === signal.reason ? resolve(undefined) : reject(error)),
+    );
+  });
+  return decided.finally(stopWatching);
+}
+
+/** Releases the permits of a reservation, and gives back the units that are refunded. */
+async function settle(
+  limiter: Limiter,
+  reservation: Reservation,
+  findRefunds: ReserveOptions["findRefunds"],
+): Promise<void> {
+  // The actual cost for each policy: 0 is a refund, and undefined keeps the reserved cost.
+  const costs = findRefunds?.().map((isRefunded) => (isRefunded ? 0 : undefined)) ?? [];
+  const differsByPolicy = new Set(costs).size > 1;
+  const actualCost = differsByPolicy ? costs : costs[0];
+  if (actualCost === undefined && reservation.permitTtlMs === 0) return;
+
+  // The response is over, so an error has nowhere to go. The units then stay charged.
+  await limiter.settle(reservation, actualCost).catch(() => undefined);
+}

@@ -1,0 +1,85 @@
+// Calculates the times in rate limit headers: when may a client send more?
+//
+// A decision describes the most restrictive limit of its policy. Its `resetAfterMs` is the time until that whole limit
+// is available again. But a client needs only the next unit, and with most algorithms that comes much earlier.
+
+import { isPermits } from "../../../algorithms/dispatch.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { LimitDescription, PolicyDescription } from "../../../limiter.ts";
+import { MAX_WAIT_MS } from "../../../options/duration.ts";
+
+/**
+ * Returns the reset for the older header formats and for Envoy's protocol. Usually that is the time until the whole
+ * limit is back. After a denial, or if nothing is left, clients wait for the reset, so it is the time to call again.
+ */
+export function resetSeconds(decision: Decision, { limits }: PolicyDescription): number {
+  if (!decision.allowed) return wholeSeconds(decision.retryAfterMs ?? MAX_WAIT_MS);
+
+  const untilFull = Math.ceil(decision.resetAfterMs / 1_000);
+  if (decision.remaining > 0) return untilFull;
+
+  const deciding = limits.find(({ name }) => name === decision.limitName);
+  const untilMore = secondsUntilMore(decision, deciding) ?? untilFull;
+  const untilRetry = wholeSeconds(decision.retryAfterMs ?? 0);
+  return Math.min(Math.max(untilMore, untilRetry), untilFull);
+}
+
+/**
+ * Returns the whole seconds until the limit has more room, or undefined if there is no such time.
+ * @param deciding the limit that the decision describes, if the policy lists it. It does not list a block.
+ */
+export function secondsUntilMore(
+  decision: Decision,
+  deciding: LimitDescription | undefined,
+): number | undefined {
+  const { limit, remaining, resetAfterMs, retryAfterMs } = decision;
+  const isUnused = remaining > 0 && remaining >= limit;
+  if (isUnused || resetAfterMs <= 0 || retryAfterMs === null) return undefined;
+
+  // The permits of a concurrency limit return when their holders finish, which nobody can predict.
+  if (deciding !== undefined && isPermits(deciding)) return undefined;
+
+  if (retryAfterMs > 0) return wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS));
+  return wholeSeconds(deciding === undefined ? resetAfterMs : nextUnitMs(deciding, decision));
+}
+
+/** Returns the time until the limit has one more unit. If the decision does not determine it, returns the latest. */
+function nextUnitMs(deciding: LimitDescription, decision: Decision): number {
+  const { limit, remaining, resetAfterMs, nextUnitAfterMs } = decision;
+  if (nextUnitAfterMs !== undefined) return nextUnitAfterMs;
+
+  const used = limit - remaining;
+  switch (deciding.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      // All `used` units are back after resetAfterMs, one by one, so the first comes `used - 1` steps earlier.
+      return resetAfterMs - ((used - 1) * deciding.windowMs) / limit;
+    case "sliding-window":
+      return nextUnitOfSlidingWindowMs(deciding, decision, used);
+    default:
+      // The end of the window. For a log, only the time when its last entry expires is available.
+      return resetAfterMs;
+  }
+}
+
+/**
+ * A sliding window has two counters. Units of the previous window return until the current one ends, and units of the
+ * current window return during the next. The decision does not show how `used` is split, so assume the slower case.
+ */
+function nextUnitOfSlidingWindowMs(
+  { windowMs }: LimitDescription,
+  { remaining, resetAfterMs }: Decision,
+  used: number,
+): number {
+  // The key may have used more than its limit, which `used` does not show.
+  if (remaining === 0) return resetAfterMs;
+
+  // A reset that is more than a window away means that the current window has units.
+  const untilWindowEndMs = resetAfterMs - windowMs;
+  return untilWindowEndMs > 0 ? untilWindowEndMs + windowMs / used : resetAfterMs / used;
+}
+
+/** Rounds up, to at least 1. */
+export function wholeSeconds(milliseconds: number): number {
+  return Math.max(1, Math.ceil(milliseconds / 1_000));
+}

@@ -1,0 +1,60 @@
+// Finds the IP address behind a standard Request. The Request itself has none, so each runtime offers it in another
+// way: as a header on Cloudflare, and elsewhere through the second argument of the handler.
+
+import { IS_WORKER } from "../../../platform/node-module.ts";
+import { forwardedKey } from "../client-key.ts";
+import { visitOf } from "../visit.ts";
+
+/** The sources of a client's address. */
+export interface WebClient {
+  readonly request: Request;
+  /** The second argument of the handler. */
+  readonly server: unknown;
+  /** Calls the application's option `ip`, if it is set. */
+  readonly ip: (() => unknown) | undefined;
+}
+
+/** The second argument of a handler. Each runtime has one of these fields. */
+interface Server {
+  /** @hono/node-server */
+  readonly incoming?: { readonly socket?: { readonly remoteAddress?: string } };
+  /** Deno */
+  readonly remoteAddr?: { readonly hostname?: string };
+  /** Bun */
+  requestIP?(request: Request): { readonly address: string } | null;
+}
+
+/**
+ * Returns the default key for a client.
+ * @param guarded the object that the middleware checks, and that has its settings: the Request, or Hono's context.
+ */
+export function webKey(guarded: object, client: WebClient): string {
+  const { request, ip } = client;
+  const forwardedFor = request.headers.get("x-forwarded-for");
+
+  // A hosting platform always sends X-Forwarded-For too. Unless `trustProxy` is set, we do not pass that header on,
+  // because it would only cause a warning about an ignored proxy.
+  const trustsProxy = Boolean(visitOf(guarded)?.settings.trustProxy);
+
+  if (ip !== undefined) {
+    const peer = ip();
+    // If the header lacks this address, the warning is deserved: the address is probably that of a proxy, as with
+    // getClientAddress() of SvelteKit behind nginx.
+    const isClientAddress = forwardedFor?.includes(String(peer));
+    return forwardedKey(guarded, peer, trustsProxy || !isClientAddress ? forwardedFor : undefined);
+  }
+
+  // Only on Cloudflare: anywhere else, clients could set this header themselves.
+  if (IS_WORKER) {
+    const peer = request.headers.get("cf-connecting-ip");
+    return forwardedKey(guarded, peer, trustsProxy ? forwardedFor : undefined);
+  }
+
+  const server = client.server as Server | undefined;
+  const peer =
+    server?.incoming?.socket?.remoteAddress ??
+    server?.remoteAddr?.hostname ??
+    server?.requestIP?.(request)?.address;
+  const hidesPeer = !(server?.incoming ?? server?.remoteAddr ?? server?.requestIP);
+  return forwardedKey(guarded, peer, forwardedFor, hidesPeer);
+}
