@@ -1,10 +1,39 @@
-// The description of an algorithm: its options, its traits and its words. Schemas, forms and messages are made from it.
+// The interface by which an algorithm defines itself: its options, its traits, its stored form, and its description in
+// words. Validation, JSON Schemas, the dashboard's forms and messages are all derived from these definitions.
+//
+// A limit goes through two steps. readOptions() checks each option by itself, and turns "1m" into 60,000,000. Then the
+// algorithm's `compile` computes the numbers for its arithmetic. fixed-window/definition.ts is a short example.
 
-import { validateFlag, validateName, validateOptions } from "../options/options.ts";
+import { validateOptions } from "../options/options.ts";
 import type { FieldName } from "../options/problem.ts";
 import type { LimitBase } from "./limit-base.ts";
 
-/** The valid values of an option. */
+/** An algorithm with these options. `Compiled` is a limit with the numbers that its arithmetic needs. */
+export interface Algorithm<
+  Options extends OptionRules = OptionRules,
+  Compiled extends LimitBase = LimitBase,
+> extends AlgorithmTraits {
+  readonly options: Options;
+  /**
+   * Checks the options against each other, and computes the numbers.
+   * @param written the options as the user wrote them, for messages.
+   */
+  compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
+  /** To store a limit: returns the values that decode() needs besides the limit's `rule`, such as a time zone. */
+  encode?(limit: Compiled): unknown[];
+  /** Restores a stored limit from its `rule` and from the values of encode(). */
+  decode(common: CommonValues, rule: string, encoded: readonly string[]): Compiled;
+  /**
+   * Describes a limit for the script in Redis: the code of its Lua twin, such as "fw", and then the arguments of that
+   * twin's `create`. They must be valid at any time within `span`.
+   */
+  toLua(limit: Compiled, span: { fromUs: number; untilUs: number }): unknown[];
+}
+
+/** The values that are stored for every limit. Its unit is stored elsewhere. */
+export type CommonValues = Pick<LimitBase, "limit" | "name" | "soft"> & { unit: undefined };
+
+/** Describes and checks the valid values of one option. */
 export interface OptionRule<Value = unknown> {
   /** Its type. A duration is a string such as "1m"; in code it may also be 1,000 or more milliseconds. */
   readonly kind: "integer" | "duration" | "rate" | "text" | "flag" | "integer-or-text";
@@ -31,7 +60,7 @@ export type OptionValues<Options extends OptionRules> = {
 
 /** Properties of an algorithm that decide which calls, frontends and coordinations can use it. */
 export interface AlgorithmTraits {
-  /** Units are held as permits, so callers use `reserve` or `schedule` instead of `check`. */
+  /** A caller holds its units until its work ends, so it uses `reserve` or `schedule` instead of `check`. */
   readonly holdsPermits?: boolean;
   /** An allowed request may have to wait for `delayMs`. */
   readonly delays?: boolean;
@@ -39,30 +68,9 @@ export interface AlgorithmTraits {
   readonly additive?: boolean;
 }
 
-/** An algorithm with these options. `Compiled` has the numbers that its arithmetic needs. */
-export interface Algorithm<
-  Options extends OptionRules = OptionRules,
-  Compiled extends LimitBase = LimitBase,
-> extends AlgorithmTraits {
-  readonly options: Options;
-  /**
-   * Checks the options against each other, and computes the numbers.
-   * @param written the options as the user wrote them, for messages.
-   */
-  compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
-  /** Returns the values that are stored beside the rule, because they cannot be read from it. */
-  encode?(limit: Compiled): unknown[];
-  /** Restores a stored limit from its rule and from the values of encode(). */
-  decode(common: CommonValues, rule: string, encoded: readonly string[]): Compiled;
-  /** Returns its kind in Lua, and the arguments of that kind's `create`. They must hold for the whole span. */
-  toLua(limit: Compiled, span: { fromUs: number; untilUs: number }): unknown[];
-}
-
-export type CommonValues = Pick<LimitBase, "limit" | "name" | "soft"> & { unit: undefined };
-
 /**
- * The words of an algorithm, for editors, forms and summaries. They stand apart, so that the bundle of a limiter has
- * none of them.
+ * The description of an algorithm for people, in editors, forms and summaries. It is a separate object, so that
+ * bundlers can leave these strings out of a limiter.
  */
 export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
   /** By option, except for `name`, `unit` and `soft`. */
@@ -81,7 +89,7 @@ export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
 
 export type OptionWords = readonly [description: string, example: string | number | boolean];
 
-/** Returns `algorithm`, with the types of its options. */
+/** Returns `algorithm` unchanged. The call lets the compiler infer the types of its options. */
 export function defineAlgorithm<Options extends OptionRules, Compiled extends LimitBase>(
   algorithm: Algorithm<Options, Compiled>,
 ): Algorithm<Options, Compiled> {
@@ -89,22 +97,9 @@ export function defineAlgorithm<Options extends OptionRules, Compiled extends Li
 }
 
 /**
- * Checks each option by itself, and returns their values.
- * @param owner the factory or algorithm, for the message about an unknown option.
+ * Checks the options of a limit, and computes its numbers.
+ * @param owner the name of the factory or algorithm, for the message about an unknown option.
  */
-export function readOptions<Options extends OptionRules>(
-  owner: string,
-  options: Options,
-  written: object,
-): OptionValues<Options> {
-  const names = Object.keys(options);
-  validateOptions(owner, written, names);
-  const values: Record<string, unknown> = {};
-  for (const name of names) values[name] = options[name]!.read(name, Reflect.get(written, name));
-  return values as OptionValues<Options>;
-}
-
-/** Checks the options of a limit, and computes its numbers. */
 export function compileWith<Options extends OptionRules, Compiled extends LimitBase>(
   algorithm: Algorithm<Options, Compiled>,
   owner: string,
@@ -114,44 +109,17 @@ export function compileWith<Options extends OptionRules, Compiled extends LimitB
   return algorithm.compile(values, written as Record<string, unknown>);
 }
 
-/** Options of all limits. */
-export interface NamedOptions<Unit extends string = string> {
-  /**
-   * Name in decisions and headers; derived from the policy's name by default. To replace a limit that has no name, pass
-   * its id, such as "/1m".
-   */
-  readonly name?: string | undefined;
-  /** The unit that it counts, such as "tokens", if a request has a cost for each unit. By default it counts 1 then. */
-  readonly unit?: Unit | undefined;
+/** Rejects unknown options, checks each known one by itself, and returns their values. */
+export function readOptions<Options extends OptionRules>(
+  owner: string,
+  options: Options,
+  written: object,
+): OptionValues<Options> {
+  validateOptions(owner, written, Object.keys(options));
+
+  const values: Record<string, unknown> = {};
+  for (const [name, rule] of Object.entries(options)) {
+    values[name] = rule.read(name, Reflect.get(written, name));
+  }
+  return values as OptionValues<Options>;
 }
-
-/** The rule of `unit`, and of the `name` of a burst. */
-export const NAME: OptionRule<string | undefined> = {
-  kind: "text",
-  required: false,
-  read: (field, value) => (value === undefined ? undefined : validateName(field, value)),
-};
-
-const UNNAMED_ID = /^[\w.-]{0,64}\/([1-9]\d{0,15}(ms|[smhd])|month|year|concurrency)$/;
-
-/** The rule of `name`. With an id such as "/1m", the limit has that id, and no name. */
-export const NAME_OR_ID: OptionRule<string | undefined> = {
-  ...NAME,
-  read: (field, value) =>
-    typeof value === "string" && UNNAMED_ID.test(value) ? undefined : NAME.read(field, value),
-};
-
-/** Options of limits that can be soft. */
-export interface SoftOptions<Unit extends string = string> extends NamedOptions<Unit> {
-  /**
-   * Never denies. Requests beyond the limit are allowed with `decision.soft`. A window or a log counts them in full; a
-   * bucket only gives the units that it has left.
-   */
-  readonly soft?: boolean | undefined;
-}
-
-export const SOFT: OptionRule<boolean> = {
-  kind: "flag",
-  required: false,
-  read: validateFlag,
-};

@@ -1,4 +1,5 @@
-// The list of all algorithms. The library, the service, the client and the dashboard have no other.
+// The registry of all algorithms. The library, the service, the client and the dashboard all take their list from here.
+// algorithm.ts explains the entries, and dispatch.ts joins the arithmetic of the same algorithms.
 
 import type { Algorithm, AlgorithmTraits } from "./algorithm.ts";
 import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
@@ -48,6 +49,7 @@ export type Limit =
 /** Algorithms, by their names in configuration and on the wire. A burst is two token buckets. */
 export type AlgorithmName = Exclude<Limit["algorithm"], "burst">;
 
+/** The options and traits of each algorithm. */
 export const DEFINITIONS = {
   "token-bucket": TOKEN_BUCKET,
   "fixed-window": FIXED_WINDOW,
@@ -59,8 +61,11 @@ export const DEFINITIONS = {
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
 
-export const definitionOf = (name: AlgorithmName): Algorithm => DEFINITIONS[name];
+export function definitionOf(name: AlgorithmName): Algorithm {
+  return DEFINITIONS[name];
+}
 
+/** The descriptions for people. They are a separate table, so that bundlers can leave them out of a limiter. */
 export const WORDS = {
   "token-bucket": TOKEN_BUCKET_WORDS,
   "fixed-window": FIXED_WINDOW_WORDS,
@@ -77,6 +82,7 @@ export function hasTrait(
   limits: readonly { readonly algorithm: string }[],
   trait: keyof AlgorithmTraits,
 ): boolean {
+  // The wider type allows a lookup by any string. An unknown algorithm has no traits.
   const traits: Record<string, AlgorithmTraits & { options: object }> = DEFINITIONS;
   return limits.some(({ algorithm }) => traits[algorithm]?.[trait]);
 }

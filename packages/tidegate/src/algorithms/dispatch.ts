@@ -1,4 +1,15 @@
-// Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
+// The operations on one limit of any algorithm. Each passes the call on to the arithmetic of that algorithm. They use
+// switches instead of methods, because limits are plain data and these calls are the hottest path of a check.
+//
+// A `state` is the numbers of one key under the limit, together with the time `now`. A typical sequence is:
+//
+//   advance(limit, state);                     // lets the time pass: windows end, entries expire
+//   if (waitFor(limit, state, cost) === 0) {
+//     take(limit, state, cost);
+//     const mark = markOf(limit, state);       // identifies these units, to give() them back later
+//   }
+//
+// All operations expect an advanced state, unless their comment says otherwise. All times are in microseconds.
 
 import {
   advanceCalendarWindow,
@@ -10,6 +21,7 @@ import {
   setCalendarWindow,
   waitCalendarWindow,
 } from "./calendar-window/arithmetic.ts";
+import { WINDOW_START } from "./calendar-window/calendar.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
@@ -54,7 +66,6 @@ import { Permits } from "./state/permits.ts";
 import type { State } from "./state/state.ts";
 import {
   advanceTokenBucket,
-  type BucketLimit,
   chargeTokenBucket,
   consumedTokenBucket,
   followClockTokenBucket,
@@ -62,10 +73,10 @@ import {
   giveTokenBucket,
   raiseTokenBucket,
   resetAfterTokenBucket,
-  type TokenBucketLimit,
   takeTokenBucket,
   waitTokenBucket,
 } from "./token-bucket/arithmetic.ts";
+import type { BucketLimit, TokenBucketLimit } from "./token-bucket/bucket-limit.ts";
 import {
   countOf,
   giveCount,
@@ -78,7 +89,7 @@ import {
 
 /** A limit with the numbers that its arithmetic needs. */
 export type CompiledLimit = {
-  /** See limitIdOf(). */
+  /** Its name, or else its unit and period, such as "/1m". */
   readonly id: string;
 } & (
   | TokenBucketLimit
@@ -90,7 +101,7 @@ export type CompiledLimit = {
   | ConcurrencyLimit
 );
 
-/** Whether the units of a limit are permits. */
+/** Whether the units of a limit are permits, which a caller holds until its work ends. */
 export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
   return algorithm === "concurrency";
 }
@@ -190,9 +201,11 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
       break;
     case "fixed-window":
     case "calendar-window":
-    case "sliding-window":
-      takeCount(state, Math.max(Math.min(units, MAX_COUNT - consumed(limit, state)), 0));
+    case "sliding-window": {
+      const countable = Math.min(units, MAX_COUNT - consumed(limit, state));
+      takeCount(state, Math.max(countable, 0));
       break;
+    }
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
       break;
@@ -201,17 +214,18 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
   }
 }
 
-/** Returns a mark that identifies the units just taken, for `give`. */
+/** Returns a number by which give() finds the units just taken, such as the start of their window. */
 export function markOf(limit: CompiledLimit, state: State): number {
   if (isBucket(limit)) return fullAtOf(state);
   if (isPermits(limit)) return heldUnitsOf(state);
-  return limit.algorithm === "sliding-log" ? newestTimeOf(state) : startOfCount(state);
+  if (limit.algorithm === "sliding-log") return newestTimeOf(state);
+  return startOfCount(state);
 }
 
 /**
- * Gives back `units` with this `mark`, except for those that have returned by themselves; Infinity stands for the units
- * taken last. A leaky bucket takes nothing back, because later requests have already received their delays. Permits are
- * released instead.
+ * Gives back `units`, except for those that have returned by themselves. A leaky bucket takes nothing back, because
+ * later requests have already received their delays. Permits are released by their id instead.
+ * @param mark the result of markOf() when the units were taken. Infinity stands for the units taken last.
  * @returns for a token bucket, by how many microseconds units taken later return earlier.
  */
 export function give(limit: CompiledLimit, state: State, units: number, mark: number): number {
@@ -284,15 +298,22 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
   }
 }
 
-/** Returns the microseconds until a used-up sliding limit has a unit again; else 0. Needs no entries of a log. */
+/**
+ * Returns the microseconds until an exhausted sliding window or log has a unit again, and 0 for any other limit. The
+ * state need not have the entries of the log.
+ */
 export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
   if (limit.algorithm === "sliding-window") return waitSlidingWindow(limit, state, 1);
-  // In debt, more than the oldest entry may have to expire.
+
+  // If a log is above its limit, the expiry of the oldest entry may not be enough, so its wait is unknown here.
   const isFullLog = limit.algorithm === "sliding-log" && loggedUnitsOf(state) === limit.limit;
   return isFullLog ? oldestTimeOf(state) + limit.windowUs - state.now : 0;
 }
 
-/** Returns the units in use at `now`, without held permits. The state can be at any time, and needs no entries. */
+/**
+ * Returns the units in use at `now`; permits do not count. The state need not be advanced, nor have its entries, but
+ * this call may advance it.
+ */
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
@@ -307,34 +328,30 @@ export function lasting(limit: CompiledLimit, state: State): number {
   }
 }
 
-/** A change of the wall clock by `us`. All numbers are microseconds. */
+/** A step of the wall clock, forward or back, as opposed to time that has passed. */
 export interface ClockStep {
+  /** The size of the step; negative for a step back. */
   readonly us: number;
   /** The time before the step. */
   readonly from: number;
-  /** The end of the part of the step that only undoes earlier steps back; not after `from` if there is none. */
+  /** Up to this time, a step forward only undoes earlier steps back. If it undoes none, this is not after `from`. */
   readonly undoneTo: number;
 }
 
 /**
- * Adapts the state to a change of the wall clock: buckets, logs and permits go by the time that passes. Windows keep to
- * the wall clock, but take their counts along while a step back is undone. Otherwise each such step would open a new
- * window.
+ * Adapts a state, which need not be advanced, to a step of the wall clock. Buckets, logs and permits go by the time
+ * that passes, so their instants move with the step. Windows keep to the wall clock, but take their counts along if a
+ * step back is undone. Otherwise a clock that jumps back and forth would open a new window each time.
  */
 export function followClock(limit: CompiledLimit, state: State, step: ClockStep): void {
-  const { us, from, undoneTo } = step;
+  const { us } = step;
   switch (limit.algorithm) {
     case "fixed-window":
     case "sliding-window":
-      if (undoneTo <= from || startOfCount(state) > from) break;
-      advance(limit, { ...state, now: from });
-      // A window that starts with its first request is not tied to the wall clock.
-      if (startsOnRequest(limit)) moveCount(state, startOfCount(state) + undoneTo - from);
-      else moveCount(state, windowStart(limit, undoneTo));
+      followClockWindow(limit, state, step);
       break;
     case "calendar-window":
-      if (startOfCount(state) > from || calendarEndOf(state) <= from) break;
-      if (calendarEndOf(state) <= undoneTo) setCalendarWindow(limit, state, undoneTo);
+      followClockCalendar(limit, state, step);
       break;
     case "token-bucket":
     case "leaky-bucket":
@@ -349,19 +366,59 @@ export function followClock(limit: CompiledLimit, state: State, step: ClockStep)
   }
 }
 
-/** Takes units until at least `used` are in use, even beyond the limit. A concurrency limit takes none. */
+function followClockWindow(
+  limit: CompiledLimit,
+  state: State,
+  { from, undoneTo }: ClockStep,
+): void {
+  const isUndoing = undoneTo > from;
+  const isWindowAhead = startOfCount(state) > from;
+  if (!isUndoing || isWindowAhead) return;
+
+  advance(limit, { ...state, now: from });
+  if (startsOnRequest(limit)) {
+    // Such a window is not aligned to the wall clock, so it moves by exactly the time that is undone.
+    moveCount(state, startOfCount(state) + undoneTo - from);
+  } else {
+    moveCount(state, windowStart(limit, undoneTo));
+  }
+}
+
+function followClockCalendar(
+  limit: CalendarWindowLimit,
+  state: State,
+  { from, undoneTo }: ClockStep,
+): void {
+  const end = calendarEndOf(state);
+  const wasCurrent = startOfCount(state) <= from && from < end;
+  if (wasCurrent && end <= undoneTo) {
+    setCalendarWindow(limit, state, undoneTo);
+  }
+}
+
+/**
+ * Advances the state, and takes units until at least `used` are in use, even beyond the limit. A concurrency limit
+ * takes none.
+ */
 export function raise(limit: CompiledLimit, state: State, used: number): void {
   if (used === 0 || isPermits(limit)) return;
+
   advance(limit, state);
   const missing = used - consumed(limit, state);
   if (missing <= 0) return;
-  if (isBucket(limit)) raiseTokenBucket(limit, state, used);
-  else take(limit, state, missing);
+
+  if (isBucket(limit)) {
+    raiseTokenBucket(limit, state, used);
+  } else {
+    take(limit, state, missing);
+  }
 }
 
 /** Returns the start of the window that contains `now`. A bucket or a log is divided like a sliding window. */
 export function windowStart(limit: CompiledLimit, now: number): number {
-  if (limit.algorithm === "calendar-window") return limit.calendar.boundariesAround(now)[1]!;
+  if (limit.algorithm === "calendar-window") {
+    return limit.calendar.boundariesAround(now)[WINDOW_START]!;
+  }
   if (limit.algorithm === "fixed-window") return startFixedWindow(limit, now);
   return startSlidingWindow(limit, now);
 }

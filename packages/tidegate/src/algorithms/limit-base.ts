@@ -1,11 +1,10 @@
-// The properties that limits of all algorithms have.
+// The properties that compiled limits of all algorithms have. A limit is compiled from the options that a user has
+// written, and each algorithm adds the numbers that its arithmetic needs.
 
 export interface LimitBase {
   /** Name in decisions and headers. If undefined, it is derived from the policy's. */
   readonly name: string | undefined;
-  /** Whether a request brings it, in a list with other ids than the policy's. It then continues no other id. */
-  readonly isOwnRule?: boolean | undefined;
-  /** The unit of a cost that it counts. Absent if it has none. */
+  /** The part of a cost that it counts, such as "tokens". Absent if it has no unit of its own. */
   readonly unit?: string;
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
@@ -16,13 +15,21 @@ export interface LimitBase {
   readonly windowUs: number;
   /** Whether requests beyond the limit are flagged instead of denied. */
   readonly soft: boolean;
+
   /**
-   * Format of the state, in letters, digits, and `, / _ + . -`. States written under the same rule need no conversion;
-   * `name` and `soft` are not part of it, and `limit` only for a bucket.
+   * Names the format of a key's state, such as "fw,60000000" for a fixed window of a minute. States that were written
+   * under the same rule need no conversion. So it contains neither `name` nor `soft`, and `limit` only for a bucket.
+   * It consists of letters, digits, and `, / _ + . -`.
    */
   readonly rule: string;
-  /** Length of the state, in numbers. All zeros are the state of an unused key. */
+  /** How many numbers a key's state has. For an unused key, they are all 0. */
   readonly width: number;
   /** Whether the state also has the total of the window before. Only a calendar window can keep it. */
   readonly keepsPrevious?: boolean;
+
+  /**
+   * Whether a request has brought this limit, in a list with other ids than the policy's. Such a limit is a rule of its
+   * own, not a new version of the policy's limit. So it never shares a count with a limit of another id.
+   */
+  readonly isOwnRule?: boolean | undefined;
 }

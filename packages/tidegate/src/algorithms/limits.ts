@@ -1,30 +1,22 @@
-// Checks limits, which are plain data, and computes the numbers that the algorithms need.
+// Compiles limits. A user writes them as plain data: `{ algorithm: "fixed-window", limit: 100, window: "1m" }`.
+// Compiling checks the options, and adds an id and the numbers that the arithmetic needs. A burst is only a short form,
+// so it compiles to two token buckets.
 
 import { isRecord, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
 import { compileWith } from "./algorithm.ts";
 import { DEFINITIONS, definitionOf, type Limit } from "./algorithms.ts";
-import { burst } from "./burst/definition.ts";
+import { type BurstOptions, burst } from "./burst/definition.ts";
 import type { CompiledLimit } from "./dispatch.ts";
 import { limitIdOf } from "./limit-id.ts";
 
 /** Maximum number of limits in a policy. */
 export const MAX_LIMITS = 8;
 
-const NAMES = Object.keys(DEFINITIONS) as Limit["algorithm"][];
+const ALGORITHM_NAMES = Object.keys(DEFINITIONS) as Limit["algorithm"][];
 
 /**
- * Checks a limit, and returns it in a list. A burst becomes its two token buckets.
- * @throws TidegateError INVALID_OPTION with a path inside the limit, such as `["refill"]`.
- */
-export function validateLimit(value: unknown): Limit[] {
-  compileLimit(value as Limit);
-  const { algorithm, ...options } = value as Limit;
-  return algorithm === "burst" ? burst(options as never) : [value as Limit];
-}
-
-/**
- * Checks the limits of a policy, and returns their numbers. A burst becomes two token buckets.
+ * Checks and compiles the limits of a policy.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
 export function compileLimits(
@@ -35,28 +27,30 @@ export function compileLimits(
   if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
     throw optionError(field, expected, limits);
   }
+
   const compiled: CompiledLimit[] = [];
   for (const [index, limit] of limits.entries()) {
     compiled.push(...within(pathOf(field, index), () => compileLimit(limit)));
   }
-  if (compiled.length <= MAX_LIMITS) return compiled;
-  const got = `${compiled.length} of them, because a burst counts as two`;
-  throw invalid({ path: pathOf(field), expected, got });
+
+  if (compiled.length > MAX_LIMITS) {
+    const got = `${compiled.length} of them, because a burst counts as two`;
+    throw invalid({ path: pathOf(field), expected, got });
+  }
+  return compiled;
 }
 
-/** Returns the id of a limit as it is written. Split a burst with validateLimit() first. */
-export function readLimitId(limit: Limit): string {
-  return compileLimit(limit)[0]!.id;
-}
-
+/** Returns one compiled limit, or two for a burst. */
 function compileLimit(limit: Limit): CompiledLimit[] {
   if (!isRecord(limit)) {
     const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';
     throw optionError([], expected, limit);
   }
+
   const { algorithm, ...options } = limit;
-  const name = validateWord("algorithm", algorithm, NAMES);
-  if (name === "burst") return burst(options as never).flatMap(compileLimit);
+  const name = validateWord("algorithm", algorithm, ALGORITHM_NAMES);
+  if (name === "burst") return burst(options as BurstOptions).flatMap(compileLimit);
+
   const numbers = compileWith(definitionOf(name), name, options);
   const compiled = { ...numbers, id: limitIdOf(limit, numbers) } as CompiledLimit;
   const { unit } = options;
@@ -64,17 +58,34 @@ function compileLimit(limit: Limit): CompiledLimit[] {
 }
 
 /**
- * A sliding window can deny the last unit of an even caller. Up to this limit, that is 5 % or more, and a log takes
- * little memory.
+ * Checks a limit, and returns it as it is written, in a list. For a burst, it returns the two token buckets.
+ * @throws TidegateError INVALID_OPTION with a path inside the limit, such as `["refill"]`.
+ */
+export function validateLimit(value: unknown): Limit[] {
+  const limit = value as Limit;
+  compileLimit(limit);
+
+  const { algorithm, ...options } = limit;
+  return algorithm === "burst" ? burst(options as BurstOptions) : [limit];
+}
+
+/** Returns the id of a written limit. Split a burst with validateLimit() first, because it has two ids. */
+export function readLimitId(limit: Limit): string {
+  return compileLimit(limit)[0]!.id;
+}
+
+/**
+ * The largest sliding window that is counted as a log. A sliding window estimates, and can deny the last unit to an
+ * even caller. Up to this limit, one unit is 5 % or more, while an exact log takes little memory.
  */
 const MAX_LOGGED = 20;
 
 /** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
 export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
-  const { algorithm, limit, windowUs: window, name, unit, soft } = compiled;
-  if (algorithm !== "sliding-window" || limit === 0 || limit > MAX_LOGGED) return compiled;
-  return {
-    ...compiled,
-    ...DEFINITIONS["sliding-log"].compile({ limit, window, name, unit, soft }, {}),
-  };
+  const { algorithm, limit, windowUs, name, unit, soft } = compiled;
+  const isSmallWindow = algorithm === "sliding-window" && limit > 0 && limit <= MAX_LOGGED;
+  if (!isSmallWindow) return compiled;
+
+  const log = DEFINITIONS["sliding-log"].compile({ limit, window: windowUs, name, unit, soft }, {});
+  return { ...compiled, ...log };
 }

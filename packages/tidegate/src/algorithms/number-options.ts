@@ -1,17 +1,19 @@
-// The kinds of options that several algorithms have: units, durations and rates.
+// The rules for the numeric options that several algorithms have: numbers of units, durations and rates. A rule checks
+// the value that a user has written, and returns it in the form to compute with.
 
 import { parseDurationWithUnit } from "../options/duration.ts";
 import { MAX_UNITS, NONE_OR_UNLIMITED, optionError, positiveInteger } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
-import { NAME, NAME_OR_ID, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
+import type { OptionRule } from "./algorithm.ts";
+import { NAME, NAME_OR_ID, SOFT, type SoftOptions } from "./common-options.ts";
 
-/** The most units of an algorithm that stores an entry for each, of 16 bytes or more. */
+/** The largest limit of a sliding log or a concurrency limit. Each unit can need an entry of 16 bytes or more. */
 export const MAX_ENTRIES = 1_000_000;
 
 /** Values that other rate limiters accept for "no limit". */
 const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimited"];
 
-/** A required number of units. `reason` explains the maximum in the error message. */
+/** A required number of units, from a `min` of 0 or 1. `reason` explains the maximum in the error message. */
 export function unitsOption({
   min = 0,
   max = MAX_UNITS,
@@ -25,14 +27,12 @@ export function unitsOption({
     max,
     read(field, value) {
       if (value === min) return min;
-      if (Number.isInteger(value) && Number(value) > 0)
+      if (Number.isInteger(value) && Number(value) > 0) {
         return positiveInteger(field, value, max, reason);
-      throw optionError(
-        field,
-        expected,
-        value,
-        NO_LIMIT.includes(value) ? NONE_OR_UNLIMITED : undefined,
-      );
+      }
+
+      const remedy = NO_LIMIT.includes(value) ? NONE_OR_UNLIMITED : undefined;
+      throw optionError(field, expected, value, remedy);
     },
   };
 }
@@ -44,6 +44,7 @@ export const DURATION: OptionRule<number> = {
   read: (field, value) => 1_000 * parseDurationWithUnit(field, value),
 };
 
+/** A required rate, such as "10/s". */
 export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
 /** At most `limit` units per `window`. */
@@ -54,6 +55,7 @@ export interface WindowOptions<Unit extends string = string> extends SoftOptions
   readonly window: string;
 }
 
+/** The rules of WindowOptions, which the fixed window, the sliding window and the sliding log share. */
 export const WINDOW_OPTIONS = {
   limit: unitsOption(),
   window: DURATION,
@@ -62,6 +64,7 @@ export const WINDOW_OPTIONS = {
   soft: SOFT,
 };
 
+/** A description and an example for each of their numbers. */
 export const WINDOW_WORDS = {
   limit: ["Units per window", 1_000],
   window: ["Length of a window", "1m"],

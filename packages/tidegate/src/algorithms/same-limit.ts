@@ -1,5 +1,7 @@
-// Whether a limit is still the same after its list has changed. Counts, overrides, edits and grants follow this rule.
-// An id with a slash belongs to a limit without a name. Lua twin, for counts: lua/changed-limits.lua.
+// Decides whether a limit is still "the same" after its list has been edited. If so, it keeps its counts, and the
+// overrides and grants that refer to it. Lua twin, for counts: lua/changed-limits.lua.
+//
+// The id of a limit is its name, or else its unit and period with a slash between them. Some examples:
 //
 //   before         after               is the first limit the same?
 //   quota, /1s     quota, /1m          yes: it has the same id
@@ -16,38 +18,54 @@ export interface LimitIdentity {
   readonly unit: string;
   /** Equal for limits whose units return in the same time. */
   readonly period: string;
-  /** See LimitBase. */
+  /** Whether a request has brought it as a rule of its own. It is then the same only as a limit with its id. */
   readonly isOwnRule?: boolean | undefined;
 }
 
 export interface ListChange {
   readonly before: readonly LimitIdentity[];
   readonly after: readonly LimitIdentity[];
-  /** For grants: paid units must not get lost in a doubtful case. */
+  /** Whether a doubtful case counts as the same limit. Grants need that, because paid units must not get lost. */
   readonly isLenient?: boolean;
 }
 
+/** Whether the limit `old` of `change.before` has become the limit `next` of `change.after`. */
 export function isSameLimit(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
   if (old.id === next.id) return true;
+
+  // A limit whose id is in both lists is paired with itself already.
   const { before, after, isLenient = false } = change;
-  const stays = ({ id }: LimitIdentity) => hasId(before, id) && hasId(after, id);
-  if (stays(old) || stays(next)) return false;
+  const isInBoth = ({ id }: LimitIdentity) => hasId(before, id) && hasId(after, id);
+  if (isInBoth(old) || isInBoth(next)) return false;
   if (old.unit !== next.unit || old.isOwnRule || next.isOwnRule) return false;
 
-  const names = [old, next].filter(({ id }) => !id.includes("/")).length;
-  if (names === 2 && !isLenient) return false;
-  if (names > 0 && old.period === next.period) return true;
+  const isRenamed = hasName(old) && hasName(next);
+  if (isRenamed && !isLenient) return false;
 
-  const competes = (limit: LimitIdentity) =>
-    limit.unit === old.unit && !(isLenient && stays(limit));
-  return [before, after].every((list) => list.filter(competes).length === 1);
+  const differsOnlyInName = (hasName(old) || hasName(next)) && old.period === next.period;
+  if (differsOnlyInName) return true;
+
+  // The period has changed. The two are still a pair if neither list has another candidate.
+  const isCandidate = (limit: LimitIdentity) =>
+    limit.unit === old.unit && !(isLenient && isInBoth(limit));
+  return before.filter(isCandidate).length === 1 && after.filter(isCandidate).length === 1;
 }
 
 /** Returns the limit that an earlier id has become; undefined if none fits, or several do. */
 export function findSameLimit(id: string, change: ListChange): LimitIdentity | undefined {
   const old = change.before.find((limit) => limit.id === id);
-  const same = change.after.filter((next) => old && isSameLimit(old, next, change));
-  return same.length === 1 ? same[0] : undefined;
+  if (old === undefined) return undefined;
+
+  const matches = change.after.filter((next) => isSameLimit(old, next, change));
+  return matches.length === 1 ? matches[0] : undefined;
+}
+
+function hasName({ id }: LimitIdentity): boolean {
+  return !id.includes("/");
+}
+
+function hasId(list: readonly LimitIdentity[], id: string): boolean {
+  return list.some((limit) => limit.id === id);
 }
 
 /** An identity as it is saved: the id of a limit, and the id that it would have without a name: `["burst", "/1s"]`. */
@@ -55,7 +73,6 @@ export type IdPair = readonly [id: string, unnamed: string];
 
 export function readIdPair([id, unnamed]: IdPair): LimitIdentity {
   const [unit = "", period = ""] = unnamed.split("/");
-  return { id, unit: period === "concurrency" ? unnamed : unit, period };
+  const isPermits = period === "concurrency";
+  return { id, unit: isPermits ? unnamed : unit, period };
 }
-
-const hasId = (list: readonly LimitIdentity[], id: string) => list.some((limit) => limit.id === id);

@@ -1,8 +1,14 @@
-// The counter that fixed, calendar and sliding windows share: numbers[at] is the start of the window, numbers[at + 1]
-// the units taken in it. Lua twin: window-count.lua.
+// The counter that fixed, calendar and sliding windows share: the units that a key has taken in one window. Each of
+// these algorithms decides by itself when that window ends. Lua twin: window-count.lua.
 
 import type { LimitBase } from "./limit-base.ts";
 import type { State } from "./state/state.ts";
+
+// The state of each such algorithm begins with these two numbers, from numbers[at] on.
+/** The start of the window, in microseconds. */
+const START = 0;
+/** The units taken in it. */
+const COUNT = 1;
 
 /** The most units that a window or a log counts: four times the largest limit. Beyond it, sums would not be exact. */
 export const MAX_COUNT = 4e15;
@@ -10,29 +16,33 @@ export const MAX_COUNT = 4e15;
 /** Returns the microseconds until a window that ends at `end` has `cost` units: 0 for now, Infinity for never. */
 export function waitCount({ limit }: LimitBase, state: State, cost: number, end: number): number {
   if (cost > limit) return Number.POSITIVE_INFINITY;
-  return cost === 0 || countOf(state) + cost <= limit ? 0 : end - state.now;
+
+  // A cost of 0 fits even if charges have put the count above the limit.
+  const fits = cost === 0 || countOf(state) + cost <= limit;
+  return fits ? 0 : end - state.now;
 }
 
-/** Takes `units`. Call it only if the wait for them is 0. */
+/** Adds `units` to the count, without a look at the limit. */
 export function takeCount({ numbers, at }: State, units: number): void {
-  numbers[at + 1]! += units;
+  numbers[at + COUNT]! += units;
 }
 
-/**
- * Gives back `units` taken at `takenAt`. Does nothing if that window has ended, since its units have returned already.
- */
+/** Gives back `units` taken at `takenAt`. If that was in an earlier window, they have returned already. */
 export function giveCount({ numbers, at }: State, units: number, takenAt: number): void {
-  if (takenAt >= numbers[at]!) numbers[at + 1] = Math.max(numbers[at + 1]! - units, 0);
+  if (takenAt >= numbers[at + START]!) {
+    numbers[at + COUNT] = Math.max(numbers[at + COUNT]! - units, 0);
+  }
 }
-
-export const startOfCount = ({ numbers, at }: State) => numbers[at]!;
 
 /** Moves the count to the window that begins at `start`. */
 export function moveCount({ numbers, at }: State, start: number): void {
-  numbers[at] = start;
+  numbers[at + START] = start;
 }
 
-/** Returns the units taken in the window. */
+export function startOfCount({ numbers, at }: State): number {
+  return numbers[at + START]!;
+}
+
 export function countOf({ numbers, at }: State): number {
-  return numbers[at + 1]!;
+  return numbers[at + COUNT]!;
 }

@@ -1,16 +1,17 @@
-// Describes algorithms and limits in words. Each algorithm has its sentences, and this file formats their numbers.
+// Describes algorithms and limits for people: in summaries, schemas and forms. Each algorithm brings its own sentences,
+// in its definition.ts. This file formats the numbers in them.
 
 import { formatPeriod } from "../options/duration.ts";
 import type { Rate } from "../options/rate.ts";
 import {
-  type Algorithm,
   type AlgorithmTraits,
   type AlgorithmWords,
   type OptionRule,
+  type OptionRules,
   type OptionWords,
   readOptions,
 } from "./algorithm.ts";
-import { type AlgorithmName, DEFINITIONS, type Limit, WORDS } from "./algorithms.ts";
+import { type AlgorithmName, DEFINITIONS, definitionOf, type Limit, WORDS } from "./algorithms.ts";
 import { validateLimit } from "./limits.ts";
 
 export interface AlgorithmOption extends OptionRule {
@@ -24,53 +25,67 @@ export interface AlgorithmDescription extends AlgorithmTraits {
   readonly options: Readonly<Record<string, AlgorithmOption>>;
 }
 
-const COMMON: Readonly<Record<string, OptionWords>> = {
+/** Describes a limit: "burst of 100, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
+export function describeLimit(limit: Limit): string {
+  // validateLimit() splits a burst into its two token buckets.
+  return validateLimit(limit).map(describeSingleLimit).join("; ");
+}
+
+function describeSingleLimit({ algorithm: name, ...written }: Limit): string {
+  const algorithm = definitionOf(name as AlgorithmName);
+  const words: AlgorithmWords = WORDS[name as AlgorithmName];
+  const values = readOptions(name, algorithm.options, written);
+  const compiled = algorithm.compile(values, written);
+
+  const formatted: Record<string, string> = {};
+  for (const [option, { kind }] of Object.entries(algorithm.options)) {
+    formatted[option] = formatValue(kind, values[option]);
+  }
+  const description = words.describe(formatted, compiled);
+
+  const remarks: string[] = [];
+  if (written.unit) remarks.push(written.unit);
+  if (compiled.soft) remarks.push("soft");
+  return remarks.length === 0 ? description : `${description} (${remarks.join(", ")})`;
+}
+
+/** The words of the options that several algorithms have. */
+const COMMON_WORDS: Readonly<Record<string, OptionWords>> = {
   name: ["Name in decisions and headers", "hourly"],
   unit: ["Unit of the cost that it counts", "tokens"],
   soft: ["Flag, but allow", true],
 };
 
-/** All algorithms by name, for schemas and forms. */
+/** All algorithms by name, with a description and an example for each option. Schemas and forms are made from it. */
 export const ALGORITHMS = Object.fromEntries(
-  Object.entries(DEFINITIONS).map(([name, definition]) => {
-    const words: typeof COMMON = { ...COMMON, ...WORDS[name as AlgorithmName].options };
-    const options = Object.entries(definition.options).map(([option, rule]) => {
-      const [description, example] = words[option]!;
-      return [option, { ...rule, description, example }];
-    });
-    return [name, { ...definition, options: Object.fromEntries(options) }];
-  }),
+  Object.keys(DEFINITIONS).map((name) => [name, describeAlgorithm(name as Limit["algorithm"])]),
 ) as Readonly<Record<Limit["algorithm"], AlgorithmDescription>>;
 
-/** Describes a limit: "burst of 100, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
-export function describeLimit(limit: Limit): string {
-  return validateLimit(limit).map(describeOne).join("; ");
-}
+function describeAlgorithm(name: Limit["algorithm"]): AlgorithmDescription {
+  const definition = DEFINITIONS[name];
+  const rules: OptionRules = definition.options;
+  const words: Record<string, OptionWords> = { ...COMMON_WORDS, ...WORDS[name].options };
 
-function describeOne({ algorithm: name, ...written }: Limit): string {
-  const algorithm: Algorithm = DEFINITIONS[name as AlgorithmName];
-  const values = readOptions(name, algorithm.options, written);
-  const formatted = Object.entries(algorithm.options).map(([option, { kind }]) => {
-    return [option, formatValue(kind, values[option])];
-  });
-  const compiled = algorithm.compile(values, written);
-  const words: AlgorithmWords = WORDS[name as AlgorithmName];
-  const remarks = [written.unit, compiled.soft && "soft"].filter(Boolean).join(", ");
-  return words.describe(Object.fromEntries(formatted), compiled) + (remarks && ` (${remarks})`);
+  const options: Record<string, AlgorithmOption> = {};
+  for (const [option, rule] of Object.entries(rules)) {
+    const [description, example] = words[option]!;
+    options[option] = { ...rule, description, example };
+  }
+  return { ...definition, options };
 }
 
 function formatValue(kind: OptionRule["kind"], value: unknown): string {
-  if (kind === "rate") return formatRate(value as Rate);
-  if (kind === "duration") return formatPeriod(value as number);
-  return kind === "integer" ? formatNumber(value as number) : String(value);
+  switch (kind) {
+    case "rate":
+      return formatRate(value as Rate);
+    case "duration":
+      return formatPeriod(value as number);
+    case "integer":
+      return formatNumber(value as number);
+    default:
+      return String(value);
+  }
 }
-
-const UNITS_US = [
-  ["s", 1_000_000],
-  ["m", 60_000_000],
-  ["h", 3_600_000_000],
-  ["d", 86_400_000_000],
-] as const;
 
 /** Formats a whole number with commas: "1,000". */
 export function formatNumber(number: number): string {
@@ -78,9 +93,16 @@ export function formatNumber(number: number): string {
   return String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
-/** Formats a rate, if possible per second, minute, hour or day: "10/s". */
+const TIME_UNITS_US = [
+  ["s", 1_000_000],
+  ["m", 60_000_000],
+  ["h", 3_600_000_000],
+  ["d", 86_400_000_000],
+] as const;
+
+/** Formats a rate, per the shortest of these times in which it is a whole number: "10/s", or else "7/11s". */
 function formatRate({ units, periodUs }: Rate): string {
-  for (const [unit, microseconds] of UNITS_US) {
+  for (const [unit, microseconds] of TIME_UNITS_US) {
     const count = (units * microseconds) / periodUs;
     if (count >= 1 && Number.isInteger(count)) return `${formatNumber(count)}/${unit}`;
   }

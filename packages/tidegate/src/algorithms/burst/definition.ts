@@ -1,7 +1,9 @@
-// A burst is a short form of two token buckets, so it has no arithmetic of its own.
+// Defines the burst: its options, its description for people, and the public factory. A burst is a short form of two
+// token buckets, so it has no arithmetic of its own.
 
 import { optionError } from "../../options/options.ts";
-import { NAME, type NamedOptions, readOptions } from "../algorithm.ts";
+import { readOptions } from "../algorithm.ts";
+import { NAME, type NamedOptions } from "../common-options.ts";
 import { DURATION, RATE } from "../number-options.ts";
 import { type TokenBucketOptions, tokenBucket } from "../token-bucket/definition.ts";
 
@@ -36,6 +38,8 @@ export const BURST_WORDS = {
   },
 } as const;
 
+const SECOND_US = 1_000_000;
+
 /**
  * Creates two token buckets for a policy. One is refilled at `rate`, and holds one second of it plus the burst: in the
  * example, 100 + 5 × 50 units. The other is refilled at `upTo`, and holds one second of it: 150 units.
@@ -47,27 +51,30 @@ export function burst<Unit extends string = never>(
   options: BurstOptions<Unit>,
 ): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions<NoInfer<Unit>>)[] {
   const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
-  const { unit } = options;
   const ratePerUs = rate.units / rate.periodUs;
   const upToPerUs = upTo.units / upTo.periodUs;
   if (upToPerUs <= ratePerUs) {
     throw optionError("upTo", `a rate above ${options.rate}`, options.upTo);
   }
-  const second = 1_000_000;
-  const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
-  const capacity = Math.round(sustained);
-  const peak = Math.max(1, Math.round(upToPerUs * second));
-  const counted = unit === undefined ? {} : { unit };
-  // Both rates often have the same period, so the second bucket always needs a name.
+
+  const { unit } = options;
+  const unitOption = unit === undefined ? {} : { unit };
+  const nameOption = name === undefined ? {} : { name: `${name}-rate` };
+  const burstUnits = (upToPerUs - ratePerUs) * forUs;
+  const sustained = tokenBucket({
+    capacity: Math.round(Math.max(1, ratePerUs * SECOND_US) + burstUnits),
+    refill: options.rate,
+    ...nameOption,
+    ...unitOption,
+  });
+
+  // Without a name, a limit is identified by its period. Both rates often have the same, so this one needs a name.
   const prefix = name ?? unit;
-  const peakName = prefix === undefined ? "peak" : `${prefix}-peak`;
-  return [
-    tokenBucket({
-      capacity,
-      refill: options.rate,
-      ...(name && { name: `${name}-rate` }),
-      ...counted,
-    }),
-    tokenBucket({ capacity: peak, refill: options.upTo, name: peakName, ...counted }),
-  ];
+  const peak = tokenBucket({
+    capacity: Math.max(1, Math.round(upToPerUs * SECOND_US)),
+    refill: options.upTo,
+    name: prefix === undefined ? "peak" : `${prefix}-peak`,
+    ...unitOption,
+  });
+  return [sustained, peak];
 }

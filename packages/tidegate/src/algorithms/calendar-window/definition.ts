@@ -1,15 +1,10 @@
-// The options and words of the calendar window, and its factory.
+// Defines the calendar window: its options, its stored form, its description for people, and the public factory.
+// The algorithm itself is in arithmetic.ts, and calendar.ts computes the boundaries of its windows.
 
 import { optionError, validateFlag, validateNumber, validateWord } from "../../options/options.ts";
-import {
-  type AlgorithmWords,
-  compileWith,
-  defineAlgorithm,
-  NAME,
-  NAME_OR_ID,
-  SOFT,
-  type SoftOptions,
-} from "../algorithm.ts";
+import type { FieldName } from "../../options/problem.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import { NAME, NAME_OR_ID, SOFT, type SoftOptions } from "../common-options.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
 import { CALENDAR_WIDTH, type CalendarWindowLimit } from "./arithmetic.ts";
 import {
@@ -17,10 +12,10 @@ import {
   type CalendarPeriod,
   type CalendarStart,
   createCalendar,
-  isTimeZone,
   USUAL_STARTS,
   WEEKDAYS,
 } from "./calendar.ts";
+import { isTimeZone } from "./time-zone.ts";
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions<Unit extends string = string> extends SoftOptions<Unit> {
@@ -45,7 +40,13 @@ export interface CalendarWindowOptions<Unit extends string = string> extends Sof
 }
 
 /** The shortest usual length of each period. */
-const DAYS = { day: 1, week: 7, month: 28, year: 365 };
+const SHORTEST_DAYS = { day: 1, week: 7, month: 28, year: 365 };
+const DAY_US = 86_400_000_000;
+
+// A rule names the format of a stored state, such as "6cw,month,Europe/Berlin/15/T1430". It begins with one of these
+// codes, in which 6 is the width of the state.
+const CODE = "6cw";
+const CODE_WITH_PREVIOUS = "6cp";
 
 export const CALENDAR_WINDOW = defineAlgorithm({
   additive: true,
@@ -57,31 +58,10 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       choices: CALENDAR_PERIODS,
       read: (field, value) => validateWord(field, value, CALENDAR_PERIODS),
     },
-    startsOn: {
-      kind: "integer-or-text",
-      required: false,
-      // The valid values depend on `per`.
-      read: (_field, value) => value,
-    },
-    startsAt: {
-      kind: "text",
-      required: false,
-      read(field, value = "00:00") {
-        if (typeof value !== "string" || !/^([01]\d|2[0-3])(:[0-5]\d){1,2}$/.test(value))
-          throw optionError(field, 'a time of day such as "14:30" or "14:30:05"', value);
-        // Each time has one spelling, because it is part of the rule.
-        return /[1-9]/.test(value) ? value.replace(/(:..):00/, "$1") : undefined;
-      },
-    },
-    timeZone: {
-      kind: "text",
-      required: false,
-      read(field, value = "UTC") {
-        if (isTimeZone(value)) return value;
-        const expected = 'a time zone such as "Europe/Berlin", "UTC" or "UTC+05:30"';
-        throw optionError(field, expected, value);
-      },
-    },
+    // The valid values depend on `per`, so compile() checks them.
+    startsOn: { kind: "integer-or-text", required: false, read: (_field, value) => value },
+    startsAt: { kind: "text", required: false, read: readStartsAt },
+    timeZone: { kind: "text", required: false, read: readTimeZone },
     keepPrevious: { kind: "flag", required: false, read: validateFlag },
     name: NAME_OR_ID,
     unit: NAME,
@@ -89,8 +69,8 @@ export const CALENDAR_WINDOW = defineAlgorithm({
   },
   compile(values): CalendarWindowLimit {
     const { limit, per: period, startsAt, timeZone, keepPrevious, name, soft } = values;
-    const startsOn = readStart(period, values.startsOn);
-    const anchor = [timeZone, startsOn, startsAt && `T${startsAt}`].filter(Boolean).join("/");
+    const startsOn = readStartsOn(period, values.startsOn);
+    const code = keepPrevious ? CODE_WITH_PREVIOUS : CODE;
     return {
       algorithm: "calendar-window",
       limit,
@@ -101,21 +81,25 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       calendar: createCalendar(period, timeZone, startsOn, startsAt),
       soft,
       name,
-      windowUs: DAYS[period] * 86_400_000_000,
-      rule: `${keepPrevious ? "6cp" : "6cw"},${period},${anchor.replaceAll(":", "")}`,
+      windowUs: SHORTEST_DAYS[period] * DAY_US,
+      rule: `${code},${period},${encodeStart(timeZone, startsOn, startsAt)}`,
       width: CALENDAR_WIDTH,
       keepsPrevious: keepPrevious,
     };
   },
   encode: ({ timeZone, startsOn, startsAt }) => [timeZone, startsOn, startsAt],
   decode(common, rule, [timeZone = "UTC", day, startsAt]): CalendarWindowLimit {
+    const per = rule.split(",")[1] as CalendarPeriod;
+    const keepPrevious = rule.startsWith(CODE_WITH_PREVIOUS);
+    // All stored values are strings, but a day of the month must be a number again.
     const startsOn = Number(day) || day || undefined;
-    const calendar = { per: rule.split(",")[1] as CalendarPeriod, timeZone, startsOn, startsAt };
-    return this.compile({ ...common, ...calendar, keepPrevious: rule.startsWith("6cp") }, {});
+    return this.compile({ ...common, per, timeZone, startsOn, startsAt, keepPrevious }, {});
   },
   toLua({ limit, calendar, keepsPrevious }, { fromUs, untilUs }) {
-    const [, start, end, following] = calendar.boundariesAround(fromUs);
-    return ["cw", limit, start, end, end! < untilUs && following, keepsPrevious === true];
+    // Lua has no time zones, so it receives the boundaries. It gets the next window too, if the span reaches into that.
+    const [, start, end, nextEnd] = calendar.boundariesAround(fromUs);
+    const needsNextWindow = end! < untilUs;
+    return ["cw", limit, start, end, needsNextWindow ? nextEnd : false, keepsPrevious === true];
   },
 });
 
@@ -138,7 +122,8 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
   describe({ limit, per, timeZone }, { startsOn, startsAt }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
     const start = [day, startsAt].filter(Boolean).join(" at ");
-    return `${limit} per ${per}${start && ` from ${start}`} in ${timeZone}`;
+    const from = start === "" ? "" : ` from ${start}`;
+    return `${limit} per ${per}${from} in ${timeZone}`;
   },
 };
 
@@ -156,8 +141,33 @@ export function calendarWindow<Unit extends string = never>(
   return { algorithm: "calendar-window", ...options };
 }
 
+/** Returns the last field of a rule, such as "Europe/Berlin/15/T1430". A rule cannot contain colons. */
+function encodeStart(timeZone: string, startsOn?: CalendarStart, startsAt?: string): string {
+  const parts = [timeZone];
+  if (startsOn) parts.push(String(startsOn));
+  if (startsAt) parts.push(`T${startsAt}`);
+  return parts.join("/").replaceAll(":", "");
+}
+
+function readTimeZone(field: FieldName, value: unknown = "UTC"): string {
+  if (isTimeZone(value)) return value;
+  throw optionError(field, 'a time zone such as "Europe/Berlin", "UTC" or "UTC+05:30"', value);
+}
+
+const TIME_OF_DAY = /^([01]\d|2[0-3])(:[0-5]\d){1,2}$/;
+
+/** Each time must have one spelling, because it is part of the rule: "14:30:00" is "14:30", and midnight undefined. */
+function readStartsAt(field: FieldName, value: unknown = "00:00"): string | undefined {
+  if (typeof value !== "string" || !TIME_OF_DAY.test(value)) {
+    throw optionError(field, 'a time of day such as "14:30" or "14:30:05"', value);
+  }
+
+  const isMidnight = !/[1-9]/.test(value);
+  return isMidnight ? undefined : value.replace(/(:..):00/, "$1");
+}
+
 /** Checks the first day of calendar windows. Returns undefined for the usual one. */
-function readStart(period: CalendarPeriod, value: unknown): CalendarStart | undefined {
+function readStartsOn(period: CalendarPeriod, value: unknown): CalendarStart | undefined {
   if (value === undefined || value === USUAL_STARTS[period]) return undefined;
   switch (period) {
     case "day":

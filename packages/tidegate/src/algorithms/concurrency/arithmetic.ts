@@ -1,6 +1,11 @@
-// Concurrency: at most `limit` units held at once. Each permit expires with its ttl, so that a crashed holder frees
-// its units. If the clock is stepped back, no ttl ends early, and none lasts longer than one full ttl from then on.
-// If it is stepped forward, ttls end early, while their holders may still be working. Lua twin: arithmetic.lua.
+// The concurrency limit: at most `limit` units held at once. A caller holds its units by a permit, until it releases
+// that. Each permit expires after a ttl, so that a crashed holder frees its units. Lua twin: arithmetic.lua.
+//
+// Example: a limit of 2 with a ttl of 30 s. Two jobs get a permit each, at 12:00:00 and 12:00:10. At 12:00:20, a third
+// job gets a wait of 10 s, until the first permit expires. If a job ends earlier, its unit is free at once.
+//
+// If the clock is stepped back, no permit expires early, and none lasts longer than one full ttl from then on. If it is
+// stepped forward, permits expire early, while their holders may still be working.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { Permits } from "../state/permits.ts";
@@ -11,60 +16,74 @@ export interface ConcurrencyLimit extends LimitBase {
   readonly algorithm: "concurrency";
 }
 
-// State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first ttl to end, numbers[at + 2] =
-// end of the last, numbers[at + 3] = longest ttl granted while any unit is held. All zeros: no unit is held.
-export const heldUnitsOf = ({ numbers, at }: State) => numbers[at]!;
+// The state of a key is its permits, and a summary of them from numbers[at] on. Without permits, that is all zeros.
+/** The units of all permits. */
+const HELD = 0;
+/** The instants at which the first and the last permit expire, in microseconds. */
+const FIRST_EXPIRY = 1;
+const LAST_EXPIRY = 2;
+/** The longest ttl granted since the key last had no permit. The ttl of the limit may have changed meanwhile. */
+const LONGEST_TTL = 3;
 
-/**
- * Removes expired permits. If a ttl ends later than the longest ttl from now, the clock was stepped back; the ttl
- * is shortened to that.
- */
+export function heldUnitsOf({ numbers, at }: State): number {
+  return numbers[at + HELD]!;
+}
+
+export function permitsOf({ entries, index }: State): Permits {
+  return entries![index] as Permits;
+}
+
+/** Brings the state to `now`: removes the permits that have expired. */
 export function advanceConcurrency(state: State): void {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);
-  if (numbers[at] === 0) return;
-  if (numbers[at + 2]! - now > numbers[at + 3]!) {
-    permits.endBy(now + numbers[at + 3]!);
+  if (numbers[at + HELD] === 0) return;
+
+  if (isClockSteppedBack(state)) {
+    permits.endBy(now + numbers[at + LONGEST_TTL]!);
     settleEnds(state);
   }
-  if (now < numbers[at + 1]!) return;
-  numbers[at]! -= permits.expire(now);
-  settleEnds(state);
+  if (hasExpiredPermit(state)) {
+    numbers[at + HELD]! -= permits.expire(now);
+    settleEnds(state);
+  }
 }
 
-/** Returns the permits for a peek: a copy, if advanceConcurrency() would change them. */
-export function viewOfPermits(state: State): Permits {
-  const { numbers, at, now } = state;
-  const isCurrent = now < numbers[at + 1]! && numbers[at + 2]! - now <= numbers[at + 3]!;
-  return isCurrent ? permitsOf(state) : permitsOf(state).copy();
+/** Only a step back of the clock lets a permit expire more than the longest ttl from now. */
+function isClockSteppedBack({ numbers, at, now }: State): boolean {
+  return numbers[at + LAST_EXPIRY]! - now > numbers[at + LONGEST_TTL]!;
 }
 
-/** Preserves the remaining ttls after the wall clock was changed by `us`. */
-export function followClockConcurrency(state: State, us: number): void {
-  const permits = permitsOf(state);
-  permits.followClock(us);
-  settleEnds(state);
+function hasExpiredPermit({ numbers, at, now }: State): boolean {
+  return now >= numbers[at + FIRST_EXPIRY]!;
 }
 
+/** Updates the summary after permits were removed or their expiries changed. HELD must be up to date. */
 function settleEnds(state: State): void {
   const { numbers, at } = state;
   const permits = permitsOf(state);
-  numbers[at + 1] = permits.earliest();
-  numbers[at + 2] = permits.latest();
-  if (numbers[at] === 0) numbers[at + 3] = 0;
+  numbers[at + FIRST_EXPIRY] = permits.earliest();
+  numbers[at + LAST_EXPIRY] = permits.latest();
+  if (numbers[at + HELD] === 0) {
+    numbers[at + LONGEST_TTL] = 0;
+  }
 }
 
-/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
+/** Returns the microseconds until enough permits have expired for `cost` units: 0 for now, Infinity for never. */
 export function waitConcurrency(limit: ConcurrencyLimit, state: State, cost: number): number {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  const missing = cost === 0 ? 0 : numbers[at]! + cost - limit.limit;
+  if (cost === 0) return 0;
+
+  const missing = numbers[at + HELD]! + cost - limit.limit;
   if (missing <= 0) return 0;
-  return (missing === 1 ? numbers[at + 1]! : permits.endOf(missing)) - now;
+
+  const freeAt = missing === 1 ? numbers[at + FIRST_EXPIRY]! : permits.endOf(missing);
+  return freeAt - now;
 }
 
-/** Grants a permit for `cost` units. Call it only if waitConcurrency() returned 0. */
+/** Grants the permit `id` for `cost` units. Call it only if waitConcurrency() returned 0. */
 export function takeConcurrency(
   limit: ConcurrencyLimit,
   state: State,
@@ -72,22 +91,25 @@ export function takeConcurrency(
   id: string,
 ): void {
   const { numbers, at, now } = state;
-  const permits = permitsOf(state);
   const expiresAt = now + limit.windowUs;
-  permits.add(id, cost, expiresAt);
-  numbers[at + 1] = numbers[at] === 0 ? expiresAt : Math.min(numbers[at + 1]!, expiresAt);
-  numbers[at]! += cost;
-  numbers[at + 2] = Math.max(numbers[at + 2]!, expiresAt);
-  numbers[at + 3] = Math.max(numbers[at + 3]!, limit.windowUs);
+  permitsOf(state).add(id, cost, expiresAt);
+
+  const isFirst = numbers[at + HELD] === 0;
+  numbers[at + HELD]! += cost;
+  numbers[at + FIRST_EXPIRY] = isFirst
+    ? expiresAt
+    : Math.min(numbers[at + FIRST_EXPIRY]!, expiresAt);
+  numbers[at + LAST_EXPIRY] = Math.max(numbers[at + LAST_EXPIRY]!, expiresAt);
+  numbers[at + LONGEST_TTL] = Math.max(numbers[at + LONGEST_TTL]!, limit.windowUs);
 }
 
 /** Releases a permit. Returns false if it is not held. */
 export function releaseConcurrency(state: State, id: string): boolean {
   const { numbers, at } = state;
-  const permits = permitsOf(state);
-  const units = permits.remove(id);
+  const units = permitsOf(state).remove(id);
   if (units === 0) return false;
-  numbers[at]! -= units;
+
+  numbers[at + HELD]! -= units;
   settleEnds(state);
   return true;
 }
@@ -95,18 +117,27 @@ export function releaseConcurrency(state: State, id: string): boolean {
 /** Restarts the ttl of a permit. Returns false if it is not held. */
 export function extendConcurrency(limit: LimitBase, state: State, id: string): boolean {
   const { numbers, at, now } = state;
-  const permits = permitsOf(state);
-  if (!permits.extend(id, now + limit.windowUs)) return false;
-  numbers[at + 3] = Math.max(numbers[at + 3]!, limit.windowUs);
+  const isHeld = permitsOf(state).extend(id, now + limit.windowUs);
+  if (!isHeld) return false;
+
+  numbers[at + LONGEST_TTL] = Math.max(numbers[at + LONGEST_TTL]!, limit.windowUs);
   settleEnds(state);
   return true;
 }
 
 /** Returns the microseconds until all permits have expired, if none is extended. */
 export function resetAfterConcurrency({ numbers, at, now }: State): number {
-  return numbers[at]! > 0 ? numbers[at + 2]! - now : 0;
+  return numbers[at + HELD]! > 0 ? numbers[at + LAST_EXPIRY]! - now : 0;
 }
 
-export function permitsOf({ entries, index }: State): Permits {
-  return entries![index] as Permits;
+/** Returns the permits for a peek, which must change nothing: a copy, if advanceConcurrency() could change them. */
+export function viewOfPermits(state: State): Permits {
+  const permits = permitsOf(state);
+  return hasExpiredPermit(state) || isClockSteppedBack(state) ? permits.copy() : permits;
+}
+
+/** Moves all expiries along with a change of the wall clock by `us`, so that the remaining ttls stay the same. */
+export function followClockConcurrency(state: State, us: number): void {
+  permitsOf(state).followClock(us);
+  settleEnds(state);
 }

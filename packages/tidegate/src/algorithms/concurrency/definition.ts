@@ -1,13 +1,8 @@
-// The options and words of the concurrency limit, and its factory.
+// Defines the concurrency limit: its options, its stored form, its description for people, and the public factory.
+// The algorithm itself is in arithmetic.ts.
 
-import {
-  type AlgorithmWords,
-  compileWith,
-  defineAlgorithm,
-  NAME,
-  NAME_OR_ID,
-  type NamedOptions,
-} from "../algorithm.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import { NAME, NAME_OR_ID, type NamedOptions } from "../common-options.ts";
 import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
 import type { ConcurrencyLimit } from "./arithmetic.ts";
 
@@ -31,8 +26,10 @@ export const CONCURRENCY = defineAlgorithm({
     unit: NAME,
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
+    // The rule names the format of a stored state. Each permit has its own expiry, so a new ttl needs no conversion.
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
   },
+  // The ttl is not in the rule, so it is stored beside it.
   encode: ({ windowUs }) => [windowUs],
   decode(common, _rule, [ttl]): ConcurrencyLimit {
     return this.compile({ ...common, ttl: Number(ttl) }, {});

@@ -1,7 +1,11 @@
-// Fixed window: at most `limit` units per window, with windows aligned to the epoch or started by a request. Any span
-// of n windows' length allows at most n + 1 times the limit; even a short one allows twice the limit if there is a
-// burst on each side of a boundary. If the clock is stepped back, no units become free, and no key is locked out for
-// more than one extra window. Lua twin: arithmetic.lua.
+// The fixed window: at most `limit` units per window. Windows are aligned to the epoch, or start with a key's first
+// request. Lua twin: arithmetic.lua.
+//
+// Example: 100 per minute. A key that has taken 100 units by 12:00:45 must wait 15 s, and then has 100 again.
+//
+// So a burst on each side of a boundary gets twice the limit, and any span of n windows' length allows at most n + 1
+// times the limit. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
+// window.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state/state.ts";
@@ -13,9 +17,39 @@ export interface FixedWindowLimit extends LimitBase {
   readonly start: "clock" | "first-request";
 }
 
-/** Whether each key has windows of its own. Nodes that decide from memory cannot agree on those. */
-export function startsOnRequest(limit: LimitBase): boolean {
-  return "start" in limit && limit.start === "first-request";
+// The state of a key, from numbers[at] on. It is the counter of window-count.ts, which has the other operations.
+/** The start of the window, in microseconds. */
+const START = 0;
+/** The units taken in it. */
+const COUNT = 1;
+
+/** Brings the state to `now`, and returns the microseconds until `cost` units are available. If 0, it takes them. */
+export function decideFixedWindow(limit: FixedWindowLimit, state: State, cost: number): number {
+  const { numbers, at } = state;
+  advanceFixedWindow(limit, state);
+
+  const end = numbers[at + START]! + limit.windowUs;
+  const wait = waitCount(limit, state, cost, end);
+  if (wait === 0) {
+    numbers[at + COUNT]! += cost;
+  }
+  return wait;
+}
+
+/** Brings the state to `now`: opens a new window if the stored one has ended. */
+export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }: State): void {
+  const start = numbers[at + START]!;
+  const hasEnded = now - start >= limit.windowUs;
+  if (hasEnded) {
+    numbers[at + COUNT] = 0;
+  }
+
+  // After a step back of the clock, the stored window may lie ahead. Up to one length ahead it stays, so that jitter at
+  // a boundary allows nothing twice. From farther ahead, its count moves to the current window, to bound the lockout.
+  const isFarAhead = start - now > limit.windowUs;
+  if (numbers[at + COUNT] === 0 || isFarAhead) {
+    numbers[at + START] = startFixedWindow(limit, now);
+  }
 }
 
 /** Returns the start of the window that a request at `now` opens. */
@@ -23,26 +57,7 @@ export function startFixedWindow({ start, windowUs }: FixedWindowLimit, now: num
   return start === "first-request" ? now : now - (now % windowUs);
 }
 
-// State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.
-// (0, 0) is a window never used.
-
-/**
- * Brings the state to `now`. After a step back of the clock, the window of the state may be ahead. If it is at most one
- * length ahead, it stays with its count, so that jitter at a boundary allows nothing twice. If it is farther ahead, its
- * count moves to the current window, so that no key is locked out for more than one extra window.
- */
-export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }: State): void {
-  const start = numbers[at]!;
-  if (now - start >= limit.windowUs) numbers[at + 1] = 0;
-  if (numbers[at + 1] === 0 || start - now > limit.windowUs)
-    numbers[at] = startFixedWindow(limit, now);
-}
-
-/** Fast path: brings the state to `now`, returns the wait, and takes the cost if the wait is 0. */
-export function decideFixedWindow(limit: FixedWindowLimit, state: State, cost: number): number {
-  const { numbers, at } = state;
-  advanceFixedWindow(limit, state);
-  const wait = waitCount(limit, state, cost, numbers[at]! + limit.windowUs);
-  if (wait === 0) numbers[at + 1]! += cost;
-  return wait;
+/** Whether each key has windows of its own. Nodes that decide from memory cannot agree on those. */
+export function startsOnRequest(limit: LimitBase): boolean {
+  return "start" in limit && limit.start === "first-request";
 }

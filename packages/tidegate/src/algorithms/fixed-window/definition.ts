@@ -1,4 +1,5 @@
-// The options and words of the fixed window, and its factory.
+// Defines the fixed window: its options, its stored form, its description for people, and the public factory.
+// The algorithm itself is in arithmetic.ts.
 
 import { validateWord } from "../../options/options.ts";
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
@@ -28,6 +29,7 @@ export const FIXED_WINDOW = defineAlgorithm({
     },
   },
   compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
+    // The rule names the format of a stored state. A third field marks windows that start with the first request.
     const rule = start === "first-request" ? `fw,${windowUs},1` : `fw,${windowUs}`;
     return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, start };
   },
@@ -36,7 +38,10 @@ export const FIXED_WINDOW = defineAlgorithm({
     const start = onRequest ? "first-request" : "clock";
     return this.compile({ ...common, window: Number(window), start }, {});
   },
-  toLua: ({ limit, windowUs, start }) => ["fw", limit, windowUs, start === "first-request" && 1],
+  toLua({ limit, windowUs, start }) {
+    const onRequest = start === "first-request" ? 1 : false;
+    return ["fw", limit, windowUs, onRequest];
+  },
 });
 
 export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
@@ -44,8 +49,10 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
     ...WINDOW_WORDS,
     start: ["Whether the clock starts a window (default), or the first request of a key", "clock"],
   },
-  describe: ({ limit, window }, { start }) =>
-    `${limit} per ${window}${start === "first-request" ? " from the first request" : ""}`,
+  describe({ limit, window }, { start }) {
+    const description = `${limit} per ${window}`;
+    return start === "first-request" ? `${description} from the first request` : description;
+  },
 };
 
 /**

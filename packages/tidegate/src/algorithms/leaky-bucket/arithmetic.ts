@@ -1,16 +1,22 @@
-// Leaky bucket as a queue: units pass one by one at a fixed rate. Early units wait for their turn; if `queue` units
-// wait already, more are denied. Lua twin: that of the token bucket.
+// The leaky bucket as a queue: units pass one by one at a fixed rate. An early request is allowed with a delay, and if
+// `queue` units are waiting already, it is denied.
 //
-// Implemented as GCRA: the theoretical arrival time is when the next unit may pass. So it has the state of a token
-// bucket of queue + 1 units, and decides as that does. Requests pass in the order in which they were allowed. In any
-// span of length s, at most rate × s units pass, plus the largest single cost. Delays in milliseconds are rounded up,
-// which makes it rate × (s + 1 ms). A request that has passed keeps its slots in the queue until the time of its units
-// is over.
+// Example: 10/s with a queue of 2. Of four requests at the same instant, three are allowed, with delays of 0, 100 and
+// 200 ms. The fourth is denied.
 //
-// Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
+// This is GCRA again, so the leaky bucket shares the state, the decisions and the Lua twin of a token bucket of
+// queue + 1 units. Its theoretical arrival time (TAT) is the instant at which the next unit may pass. This file only
+// adds the delay.
+//
+// Requests pass in the order in which they were allowed. A request that has passed keeps its slots in the queue until
+// the time of its units is over. In any span of length s, at most rate × s units pass, plus the largest single cost.
+// Delays in milliseconds are rounded up, which makes it rate × (s + 1 ms).
+//
+// Sources: ITU-T I.371 annex A; Turner, "New directions in communications" (1986).
 
 import type { State } from "../state/state.ts";
-import { type BucketLimit, refillPart, refillUs } from "../token-bucket/arithmetic.ts";
+import { fullAtOf, refillPart, refillUs, restOf } from "../token-bucket/arithmetic.ts";
+import type { BucketLimit } from "../token-bucket/bucket-limit.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {
@@ -18,18 +24,14 @@ export interface LeakyBucketLimit extends BucketLimit {
 }
 
 /**
- * Returns how long a request waits for its turn, in microseconds, rounded up. `taken` is the number of its units in the
- * state; 0 for a new request. All units of a request pass together, and later requests wait for all of them.
+ * Returns how long a request waits for its turn, in microseconds, rounded up. Its turn is the TAT without its own
+ * units: they all pass together, and only later requests wait for them.
+ * @param taken the units that the request has already added to the state; 0 for a new request.
  */
-export function delayLeakyBucket(
-  limit: LeakyBucketLimit,
-  { numbers, at, now }: State,
-  taken: number,
-): number {
-  const part = refillPart(limit, taken);
-  const rest = numbers[at + 1]! % limit.units;
-  const delay = numbers[at]! - refillUs(limit, taken) - now + (rest > part ? 1 : 0);
-  return Math.max(delay, 0);
+export function delayLeakyBucket(limit: LeakyBucketLimit, state: State, taken: number): number {
+  const turnAt = fullAtOf(state) - refillUs(limit, taken);
+  const roundUpUs = restOf(limit, state) > refillPart(limit, taken) ? 1 : 0;
+  return Math.max(turnAt - state.now + roundUpUs, 0);
 }
 
 /**
@@ -39,7 +41,10 @@ export function delayLeakyBucket(
 const FAST_US = 100_000;
 const LEAD_US = 5_000;
 
-/** Returns the microseconds until a waiter may take its slot. It does not queue, because it might give up meanwhile. */
+/**
+ * Returns the microseconds until a waiter, which is a job of `schedule()`, may take its slot. It does not join the
+ * bucket's queue earlier, because it might give up meanwhile, and its slot would be lost.
+ */
 export function waitForSlot(limit: LeakyBucketLimit, state: State, cost: number): number {
   const leadUs = cost * limit.wholeUs < FAST_US ? LEAD_US : 0;
   return Math.max(delayLeakyBucket(limit, state, 0) - leadUs, 0);

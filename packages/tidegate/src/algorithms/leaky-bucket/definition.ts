@@ -1,16 +1,11 @@
-// The options and words of the leaky bucket, and its factory.
+// Defines the leaky bucket: its options, its description for people, and the public factory. It compiles to the numbers
+// of a token bucket; arithmetic.ts explains why.
 
 import { MAX_UNITS, validateNumber } from "../../options/options.ts";
-import {
-  type AlgorithmWords,
-  compileWith,
-  defineAlgorithm,
-  NAME,
-  NAME_OR_ID,
-  type NamedOptions,
-} from "../algorithm.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import { NAME, NAME_OR_ID, type NamedOptions } from "../common-options.ts";
 import { RATE } from "../number-options.ts";
-import { bucketOf } from "../token-bucket/arithmetic.ts";
+import { bucketOf } from "../token-bucket/bucket-limit.ts";
 import { bucketFormat, validateBucket } from "../token-bucket/definition.ts";
 import type { LeakyBucketLimit } from "./arithmetic.ts";
 
@@ -22,9 +17,10 @@ export interface LeakyBucketOptions<Unit extends string = string> extends NamedO
   readonly queue: number;
 }
 
-const QUEUE = { min: 0, max: MAX_UNITS - 1 };
+/** The capacity is one more than the queue, and must not exceed MAX_UNITS. */
+const QUEUE_RANGE = { min: 0, max: MAX_UNITS - 1 };
 
-// Not additive: a single node cannot compute the delay of a request.
+// It is not `additive`: a delay depends on the requests of all nodes, so nodes cannot count apart.
 export const LEAKY_BUCKET = defineAlgorithm({
   delays: true,
   options: {
@@ -32,16 +28,20 @@ export const LEAKY_BUCKET = defineAlgorithm({
     queue: {
       kind: "integer",
       required: true,
-      ...QUEUE,
-      read: (field, value) => validateNumber(field, value, { ...QUEUE, whole: true }),
+      ...QUEUE_RANGE,
+      read: (field, value) => validateNumber(field, value, { ...QUEUE_RANGE, whole: true }),
     },
     name: NAME_OR_ID,
     unit: NAME,
   },
   compile({ rate, queue, name }, written): LeakyBucketLimit {
+    // One unit passes at once, while `queue` units wait.
     const bucket = bucketOf({ capacity: queue + 1, ...rate, name });
-    validateBucket(bucket, "rate", written.rate, `a queue of ${queue}`);
-    return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
+    validateBucket(bucket, { field: "rate", rate: written.rate, size: `a queue of ${queue}` });
+
+    // The rule of a stored state begins with the code of its algorithm.
+    const rule = bucket.rule.replace("tb", "lb");
+    return { algorithm: "leaky-bucket", ...bucket, rule };
   },
   ...bucketFormat("leaky-bucket"),
 });
@@ -51,7 +51,10 @@ export const LEAKY_BUCKET_WORDS: AlgorithmWords<typeof LEAKY_BUCKET> = {
     rate: ["Steady rate at which units pass", "10/s"],
     queue: ["Units that may wait for their turn", 50],
   },
-  describe: ({ rate, queue }) => `${rate}, ${queue === "0" ? "none" : `up to ${queue}`} waiting`,
+  describe({ rate, queue }) {
+    const waiting = queue === "0" ? "none" : `up to ${queue}`;
+    return `${rate}, ${waiting} waiting`;
+  },
 };
 
 /**

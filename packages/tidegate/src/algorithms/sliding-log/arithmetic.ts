@@ -1,56 +1,67 @@
-// Sliding window log: at most `limit` units in any span [t, t + window), exactly. It denies no request that would keep
-// to this. Lua twin: arithmetic.lua.
+// The sliding window log: at most `limit` units in any span [t, t + window), exactly. A key has a log with the time
+// and the units of each request, and an entry expires one window after its time. Lua twin: arithmetic.lua.
 //
-// Units taken at the same instant are one entry, so a key has at most `limit` entries, plus one if it is in debt, or
-// SOFT_STEPS + 2 under a soft limit. After the limit is lowered, older entries remain until they expire. If the clock
-// is stepped back, no units become free, and no key is locked out for more than one extra window.
+// Example: 3 per minute, with entries of one unit at 12:00:10, 12:00:30 and 12:00:50. At 12:01:00, a cost of 1 must
+// wait 10 s for the oldest entry to expire, and a cost of 2 must wait 30 s.
+//
+// Units taken at the same instant share an entry, so a key has at most `limit` entries. Charges beyond the limit add a
+// bounded number; see chargeSlidingLog(). After the limit is lowered, older entries remain until they expire. If the
+// clock is stepped back, no units become free, and no key is locked out for more than one extra window.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { EntryLog } from "../state/entry-log.ts";
 import type { State } from "../state/state.ts";
 import { MAX_COUNT } from "../window-count.ts";
 
-/** Beyond its limit, a soft log divides its window into this many steps. */
-const SOFT_STEPS = 100;
-
 /** At most `limit` units in any span of `windowUs` microseconds. */
 export interface SlidingLogLimit extends LimitBase {
   readonly algorithm: "sliding-log";
 }
 
-// State: the log, and numbers[at] = units in it, numbers[at + 1] = time of its newest entry, numbers[at + 2] = time of
-// its oldest. (0, 0, 0) is an empty log.
-export const loggedUnitsOf = ({ numbers, at }: State) => numbers[at]!;
-export const newestTimeOf = ({ numbers, at }: State) => numbers[at + 1]!;
-export const oldestTimeOf = ({ numbers, at }: State) => numbers[at + 2]!;
+type LogEntry = [time: number, units: number];
 
-/**
- * Drops entries older than a window. If the newest entry is more than a window ahead, the clock was stepped back. All
- * entries then become one at `now`, so that no key is locked out for more than one extra window.
- */
+// The state of a key is its log, and a summary from numbers[at] on. A decision can be described from the summary alone,
+// so a remote store need not send the log. The summary of an empty log is all zeros.
+/** The units of all entries. */
+const UNITS = 0;
+/** The times of the newest and of the oldest entry, in microseconds. */
+const NEWEST = 1;
+const OLDEST = 2;
+
+export const loggedUnitsOf = ({ numbers, at }: State) => numbers[at + UNITS]!;
+export const newestTimeOf = ({ numbers, at }: State) => numbers[at + NEWEST]!;
+export const oldestTimeOf = ({ numbers, at }: State) => numbers[at + OLDEST]!;
+
+function logOf({ entries, index }: State): EntryLog {
+  return entries![index] as EntryLog;
+}
+
+/** Brings the state to `now`: drops the entries that have expired. */
 export function advanceSlidingLog(limit: SlidingLogLimit, state: State): void {
   const { numbers, at, now } = state;
   const log = logOf(state);
-  if (numbers[at] === 0) return;
-  if (numbers[at + 1]! - now > limit.windowUs) {
+  if (numbers[at + UNITS] === 0) return;
+
+  // An entry more than a window ahead means that the clock was stepped back. To bound the lockout, all entries become
+  // one at `now`.
+  if (numbers[at + NEWEST]! - now > limit.windowUs) {
     log.clear();
-    log.push(now, numbers[at]!);
-    numbers[at + 1] = now;
-    numbers[at + 2] = now;
+    log.push(now, numbers[at + UNITS]!);
   }
+
   while (log.size > 0 && now - log.timeAt(0) >= limit.windowUs) {
-    numbers[at]! -= log.unitsAt(0);
+    numbers[at + UNITS]! -= log.unitsAt(0);
     log.dropOldest();
   }
-  settleEnds(state);
+  updateEnds(state);
 }
 
-/** Copies the times of the newest and the oldest entry to the state. */
-function settleEnds(state: State): void {
+/** Copies the times of the newest and the oldest entry to the summary. */
+function updateEnds(state: State): void {
   const { numbers, at } = state;
   const log = logOf(state);
-  numbers[at + 1] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
-  numbers[at + 2] = log.size > 0 ? log.timeAt(0) : 0;
+  numbers[at + NEWEST] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
+  numbers[at + OLDEST] = log.size > 0 ? log.timeAt(0) : 0;
 }
 
 /** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
@@ -58,103 +69,140 @@ export function waitSlidingLog(limit: SlidingLogLimit, state: State, cost: numbe
   const { numbers, at, now } = state;
   const log = logOf(state);
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  let missing = cost === 0 ? 0 : numbers[at]! + cost - limit.limit;
+  if (cost === 0) return 0;
+
+  let missing = numbers[at + UNITS]! + cost - limit.limit;
   if (missing <= 0) return 0;
+
+  // Find the entry whose expiry frees the last of the missing units.
   let index = 0;
-  for (; missing > log.unitsAt(index); index += 1) missing -= log.unitsAt(index);
+  while (missing > log.unitsAt(index)) {
+    missing -= log.unitsAt(index);
+    index += 1;
+  }
   return log.timeAt(index) + limit.windowUs - now;
 }
 
-/** Takes `cost` units, in an entry at `from`. Call it only if waitSlidingLog() returned 0. */
-export function takeSlidingLog(state: State, cost: number, from = state.now): void {
+/** Adds `cost` units to the log, at the time `takenAt`, without a look at the limit. */
+export function takeSlidingLog(state: State, cost: number, takenAt = state.now): void {
   const { numbers, at } = state;
   const log = logOf(state);
+
   // After a small step back of the clock, new units join the newest entry until the clock has caught up.
-  const time = Math.max(from, numbers[at + 1]!);
+  const time = Math.max(takenAt, numbers[at + NEWEST]!);
   const newest = log.size - 1;
-  if (newest >= 0 && log.timeAt(newest) === time) log.setUnits(newest, log.unitsAt(newest) + cost);
-  else log.push(time, cost);
-  numbers[at]! += cost;
-  settleEnds(state);
+  if (newest >= 0 && log.timeAt(newest) === time) {
+    log.setUnits(newest, log.unitsAt(newest) + cost);
+  } else {
+    log.push(time, cost);
+  }
+
+  numbers[at + UNITS]! += cost;
+  updateEnds(state);
 }
 
+/** A full soft log divides its window into this many steps, so it has at most SOFT_STEPS + 2 extra entries. */
+const SOFT_STEPS = 100;
+
 /**
- * Takes `units` even if they are not available. In a full log, they share one extra entry, whose time moves on with
- * every charge. The entries of allowed requests stay, because refunds find them by time. A full soft log goes on
- * allowing requests, so it moves no entry: the units of each step share one at its end.
+ * Takes `units` even if they are not available. To bound the memory, charges to a full log share entries. They leave
+ * the entries of allowed requests as they are, because a refund finds its entry by the time.
  */
 export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
   const { numbers, at, now } = state;
   const log = logOf(state);
-  const charged = Math.min(units, MAX_COUNT - numbers[at]!);
+  const charged = Math.min(units, MAX_COUNT - numbers[at + UNITS]!);
   if (charged <= 0) return;
+
   const isFull = log.size > limit.limit;
-  if (isFull && !limit.soft) log.setTime(log.size - 1, Math.max(now, numbers[at + 1]!));
-  const stepUs = isFull && limit.soft ? limit.windowUs / SOFT_STEPS : 1;
+  let stepUs = 1;
+  if (isFull && limit.soft) {
+    // A soft limit goes on allowing requests, so no entry may move. The units of each step share an entry at its end.
+    stepUs = limit.windowUs / SOFT_STEPS;
+  } else if (isFull) {
+    // The newest entry is an extra one, from an earlier charge. Move it to now, so that these units join it.
+    log.setTime(log.size - 1, Math.max(now, numbers[at + NEWEST]!));
+  }
   takeSlidingLog(state, charged, Math.ceil(now / stepUs) * stepUs);
 }
 
-/** Fills an empty log with one entry, unless that has expired. */
-export function fillSlidingLog(
-  limit: SlidingLogLimit,
-  state: State,
-  [time, units]: [time: number, units: number],
-): void {
-  if (units > 0 && state.now - time < limit.windowUs) takeSlidingLog(state, units, time);
-}
-
-/** Gives back `units` of the entry at `takenAt`, if it still exists; for Infinity, the units taken last. */
+/**
+ * Gives back `units` of the entry at `takenAt`, if it still exists.
+ * @param takenAt Infinity stands for the units taken last, which may be spread over several entries.
+ */
 export function giveSlidingLog(state: State, units: number, takenAt: number): void {
   const { numbers, at } = state;
   const log = logOf(state);
+  const isAnyEntry = takenAt === Number.POSITIVE_INFINITY;
+
   let left = units;
   for (let index = log.size - 1; index >= 0 && left > 0; index -= 1) {
     const time = log.timeAt(index);
-    if (takenAt !== Number.POSITIVE_INFINITY && time !== takenAt) {
-      if (time < takenAt) break;
-      continue;
-    }
-    const there = log.unitsAt(index);
-    const given = Math.min(left, there);
+    if (!isAnyEntry && time < takenAt) break;
+    if (!isAnyEntry && time !== takenAt) continue;
+
+    const logged = log.unitsAt(index);
+    const given = Math.min(left, logged);
     left -= given;
-    numbers[at]! -= given;
-    if (given < there) log.setUnits(index, there - given);
-    else log.drop(index);
+    numbers[at + UNITS]! -= given;
+    if (given < logged) {
+      log.setUnits(index, logged - given);
+    } else {
+      log.drop(index);
+    }
   }
-  settleEnds(state);
-}
-
-/** Adds the entries of another log that are newer than those of `known`. All are advanced. */
-export function addSlidingLog(limit: SlidingLogLimit, state: State, other: State, known: State) {
-  const added = entriesOf(other).filter(([time]) => time > newestTimeOf(known));
-  const all = [...entriesOf(state), ...added].sort(([a], [b]) => a - b);
-  logOf(state).clear();
-  state.numbers.fill(0, state.at, state.at + limit.width);
-  for (const [time, units] of all) takeSlidingLog(state, units, time);
-}
-
-/** Moves all entries with the wall clock, so that each lasts for one window. */
-export function followClockSlidingLog(state: State, us: number): void {
-  logOf(state).followClock(us);
-  settleEnds(state);
+  updateEnds(state);
 }
 
 /** Returns the microseconds until the log is empty. */
 export function resetAfterSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
-  return numbers[at]! > 0 ? numbers[at + 1]! + limit.windowUs - now : 0;
+  return numbers[at + UNITS]! > 0 ? numbers[at + NEWEST]! + limit.windowUs - now : 0;
 }
 
-/** Returns the units in the log, for a state at any time; 0 if all entries have expired. */
+/** Returns an upper bound of the units in use: all count until the newest expires. The state need not be advanced. */
 export function lastingSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
-  return now - numbers[at + 1]! < limit.windowUs ? numbers[at]! : 0;
+  return now - numbers[at + NEWEST]! < limit.windowUs ? numbers[at + UNITS]! : 0;
 }
 
-/** Returns the entries of a sliding log, the oldest first. */
-export function entriesOf(state: State): [time: number, units: number][] {
+/** Moves all entries along with a change of the wall clock by `us`, so that each lasts for one window. */
+export function followClockSlidingLog(state: State, us: number): void {
+  logOf(state).followClock(us);
+  updateEnds(state);
+}
+
+/** Returns the entries, the oldest first. */
+export function entriesOf(state: State): LogEntry[] {
   const log = logOf(state);
   return Array.from({ length: log.size }, (_, entry) => [log.timeAt(entry), log.unitsAt(entry)]);
 }
 
-function logOf({ entries, index }: State): EntryLog {
-  return entries![index] as EntryLog;
+/** For a key whose limit was a sliding window: fills an empty log with one entry, unless that has expired. */
+export function fillSlidingLog(
+  limit: SlidingLogLimit,
+  state: State,
+  [time, units]: LogEntry,
+): void {
+  if (units > 0 && state.now - time < limit.windowUs) {
+    takeSlidingLog(state, units, time);
+  }
+}
+
+/**
+ * Merges the entries of `other` into `state`. All three states must be advanced.
+ * @param known an earlier version of `other`, whose entries `state` has already.
+ */
+export function addSlidingLog(
+  limit: SlidingLogLimit,
+  state: State,
+  other: State,
+  known: State,
+): void {
+  const added = entriesOf(other).filter(([time]) => time > newestTimeOf(known));
+  const merged = [...entriesOf(state), ...added].sort(([a], [b]) => a - b);
+
+  logOf(state).clear();
+  state.numbers.fill(0, state.at, state.at + limit.width);
+  for (const [time, units] of merged) {
+    takeSlidingLog(state, units, time);
+  }
 }

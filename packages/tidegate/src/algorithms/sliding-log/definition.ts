@@ -1,4 +1,5 @@
-// The options and words of the sliding window log, and its factory.
+// Defines the sliding window log: its options, its stored form, its description for people, and the public
+// factory. The algorithm itself is in arithmetic.ts.
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import {
@@ -19,11 +20,13 @@ export const SLIDING_LOG = defineAlgorithm({
     }),
   },
   compile({ limit, window: windowUs, name, soft }): SlidingLogLimit {
+    // The rule names the format of a stored state. It leaves out `limit`, so a new limit needs no conversion.
     const rule = `sl,${windowUs}`;
     return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
   },
   decode(common, rule): SlidingLogLimit {
-    return this.compile({ ...common, window: Number(rule.split(",")[1]) }, {});
+    const [, windowUs] = rule.split(",");
+    return this.compile({ ...common, window: Number(windowUs) }, {});
   },
   toLua: ({ limit, windowUs }) => ["sl", limit, windowUs],
 });

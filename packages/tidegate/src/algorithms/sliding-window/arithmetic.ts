@@ -1,18 +1,18 @@
-// Sliding window counter. It counts two clock-aligned windows: the current one in full, and the previous one in
-// proportion to its overlap with the window that ends now, as if its units were evenly spread. Lua twin:
-// arithmetic.lua.
+// The sliding window counter. It counts two clock-aligned windows: the current one in full, and the previous one in
+// proportion to its overlap with the span that ends now, as if its units were evenly spread. Lua twin: arithmetic.lua.
 //
-// Overshoot: an aligned window allows at most the limit L. Take a span of one window's length that begins at the
-// fraction f of a window with P units, A of them within the span. It allows at most L + A - ceil(P (1 - f)). That is at
-// most L if the end of the window was no busier than its average, never more than L + floor(P f), and 2 L - 1 in the
-// worst case: a burst at the end of a window, and another one window later.
+// Example: 100 per minute. A key took 80 units between 12:00 and 12:01, and 30 since. At 12:01:15, three quarters of
+// the previous window lie within the last minute. So 30 + ¾ × 80 = 90 units are in use, and 10 are available.
 //
-// Delay: it denies for at most one window longer than a log would. Of n units taken in a window, the m-th is available
-// again after m / n of the next one, so a burst at the start of a window is fully back one window late. A key that
-// sends requests all the time gets L minus one cost per window; at a cost of L, one request in every second window.
+// The estimate errs in both directions:
+// - It can allow too much. An aligned window allows at most the limit L, but a burst at the end of a window and another
+//   a window later get 2 L - 1. In general, a span of one window's length allows at most L + A - ceil(P (1 - f)), if it
+//   begins at the fraction f of a window with P units, A of them within the span.
+// - It can deny for up to one window longer than a log would, because a burst at the start of a window fades only
+//   during the next one. A key that sends requests all the time gets L minus one cost per window.
 //
-// Clock: after a step back by more than a window, the count of the current window stays, units of the previous one may
-// become free, and no key is locked out for more than one extra window.
+// If the clock is stepped back by more than a window, the count of the current window stays, units of the previous one
+// may become free, and no key is locked out for more than one extra window.
 //
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
@@ -25,49 +25,37 @@ export interface SlidingWindowLimit extends LimitBase {
   readonly algorithm: "sliding-window";
 }
 
-export const startSlidingWindow = ({ windowUs }: LimitBase, now: number) => now - (now % windowUs);
+// The state of a key, from numbers[at] on. The first two numbers are the counter of window-count.ts, which takes units.
+/** The start of the current window, in microseconds. */
+const START = 0;
+/** The units taken in it. */
+const COUNT = 1;
+/** The units taken in the window before it. */
+const PREVIOUS = 2;
 
-// State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = in the previous one.
-export const previousCountOf = ({ numbers, at }: State) => numbers[at + 2]!;
-
-/** Adds units to the previous window. */
-export function chargePrevious(state: State, units: number): void {
-  state.numbers[state.at + 2] = Math.min(previousCountOf(state) + units, MAX_COUNT);
-}
-
-/**
- * Brings the state to `now`. As for a fixed window, a window that is at most one length ahead stays, after a small step
- * back of the clock. One that is farther ahead becomes the current window and keeps its counts.
- */
+/** Brings the state to `now`: if the current window has ended, it becomes the previous one. */
 export function advanceSlidingWindow(limit: SlidingWindowLimit, { numbers, at, now }: State): void {
-  const passed = now - numbers[at]!;
-  const windowUs = limit.windowUs;
-  if (passed >= windowUs) {
-    numbers[at + 2] = passed < 2 * windowUs ? numbers[at + 1]! : 0;
-    numbers[at + 1] = 0;
-    numbers[at] = startSlidingWindow(limit, now);
-  } else if (-passed > windowUs || (passed < 0 && numbers[at + 1] === 0 && numbers[at + 2] === 0)) {
-    numbers[at] = startSlidingWindow(limit, now);
+  const { windowUs } = limit;
+  const passedUs = now - numbers[at + START]!;
+  if (passedUs >= windowUs) {
+    const isNextWindow = passedUs < 2 * windowUs;
+    numbers[at + PREVIOUS] = isNextWindow ? numbers[at + COUNT]! : 0;
+    numbers[at + COUNT] = 0;
+    numbers[at + START] = startSlidingWindow(limit, now);
+  } else if (passedUs < 0) {
+    // The clock was stepped back. A used window that is at most one length ahead stays, so that jitter at a boundary
+    // allows nothing twice. Any other becomes the current window, and keeps its counts.
+    const isFarAhead = -passedUs > windowUs;
+    const isUnused = numbers[at + COUNT] === 0 && numbers[at + PREVIOUS] === 0;
+    if (isFarAhead || isUnused) {
+      numbers[at + START] = startSlidingWindow(limit, now);
+    }
   }
 }
 
-/**
- * Returns how many units of `before` still count when `leftUs` of the window are left, rounded up. Exact while `before`
- * × the window is below 2^52 (52,000 units a day, 70 million a minute); otherwise at most one unit off.
- */
-function weigh(limit: SlidingWindowLimit, before: number, leftUs: number): number {
-  // Despite rounding, the quotient never falls while `leftUs` grows, which the waits rely on. But it can exceed
-  // `before`, by rounding or because `now` is before the start of the window.
-  return Math.min(Math.ceil((before * leftUs) / limit.windowUs), before);
-}
-
-/** Returns the longest rest of the window, in microseconds, for which `before` counts as at most `spare` units. */
-function leftFor(limit: SlidingWindowLimit, before: number, spare: number): number {
-  if (before <= spare) return limit.windowUs;
-  let leftUs = Math.floor((spare / before) * limit.windowUs);
-  while (weigh(limit, before, leftUs) > spare) leftUs -= 1;
-  while (weigh(limit, before, leftUs + 1) <= spare) leftUs += 1;
-  return leftUs;
+/** Returns the start of the aligned window that contains `now`. */
+export function startSlidingWindow({ windowUs }: LimitBase, now: number): number {
+  return now - (now % windowUs);
 }
 
 /** Returns the units that count at `now`, rounded up. */
@@ -75,7 +63,8 @@ export function consumedSlidingWindow(
   limit: SlidingWindowLimit,
   { numbers, at, now }: State,
 ): number {
-  return numbers[at + 1]! + weigh(limit, numbers[at + 2]!, numbers[at]! + limit.windowUs - now);
+  const leftUs = numbers[at + START]! + limit.windowUs - now;
+  return numbers[at + COUNT]! + weigh(limit, numbers[at + PREVIOUS]!, leftUs);
 }
 
 /** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
@@ -86,17 +75,47 @@ export function waitSlidingWindow(
 ): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
   if (cost === 0) return 0;
-  const end = numbers[at]! + limit.windowUs;
-  const count = numbers[at + 1]!;
-  const before = numbers[at + 2]!;
+
+  const end = numbers[at + START]! + limit.windowUs;
+  const count = numbers[at + COUNT]!;
+  const previous = numbers[at + PREVIOUS]!;
   const spare = limit.limit - cost - count;
-  if (spare < 0) return end + limit.windowUs - leftFor(limit, count, limit.limit - cost) - now;
-  if (weigh(limit, before, end - now) <= spare) return 0;
-  return end - leftFor(limit, before, spare) - now;
+  if (spare < 0) {
+    // The current window alone is too full. Its count fades during the next window.
+    const nextEnd = end + limit.windowUs;
+    return nextEnd - leftFor(limit, count, limit.limit - cost) - now;
+  }
+
+  // The cost fits once the previous window has faded to `spare` units.
+  if (weigh(limit, previous, end - now) <= spare) return 0;
+  return end - leftFor(limit, previous, spare) - now;
 }
 
 /**
- * Gives `units` back to the window in which they were taken, at `takenAt`. Infinity stands for the units taken last.
+ * Returns how many units of the previous window still count when `leftUs` of the current one are left, rounded up. This
+ * is exact while `previous` × the window is below 2^52 (52,000 units a day, 70 million a minute), and otherwise at most
+ * one unit off.
+ */
+function weigh(limit: SlidingWindowLimit, previous: number, leftUs: number): number {
+  // Despite rounding, the quotient never falls while `leftUs` grows, which leftFor() relies on. But it can exceed
+  // `previous`, by rounding or because `now` is before the start of the window.
+  return Math.min(Math.ceil((previous * leftUs) / limit.windowUs), previous);
+}
+
+/** The inverse of weigh(): returns the largest `leftUs` at which `previous` counts as at most `spare` units. */
+function leftFor(limit: SlidingWindowLimit, previous: number, spare: number): number {
+  if (previous <= spare) return limit.windowUs;
+
+  // Estimate, and then correct the rounding until the result agrees with weigh().
+  let leftUs = Math.floor((spare / previous) * limit.windowUs);
+  while (weigh(limit, previous, leftUs) > spare) leftUs -= 1;
+  while (weigh(limit, previous, leftUs + 1) <= spare) leftUs += 1;
+  return leftUs;
+}
+
+/**
+ * Gives `units` back to the window in which they were taken, if that still counts.
+ * @param takenAt Infinity stands for the units taken last, which may be spread over both windows.
  */
 export function giveSlidingWindow(
   limit: SlidingWindowLimit,
@@ -104,15 +123,16 @@ export function giveSlidingWindow(
   units: number,
   takenAt: number,
 ): void {
-  let left = units;
-  if (takenAt >= numbers[at]!) {
-    const given = Math.min(left, numbers[at + 1]!);
-    numbers[at + 1]! -= given;
-    left = takenAt === Number.POSITIVE_INFINITY ? left - given : 0;
-  } else if (takenAt < numbers[at]! - limit.windowUs) {
-    left = 0;
+  const start = numbers[at + START]!;
+  let toPrevious = 0;
+  if (takenAt >= start) {
+    const toCurrent = Math.min(units, numbers[at + COUNT]!);
+    numbers[at + COUNT]! -= toCurrent;
+    if (takenAt === Number.POSITIVE_INFINITY) toPrevious = units - toCurrent;
+  } else if (takenAt >= start - limit.windowUs) {
+    toPrevious = units;
   }
-  numbers[at + 2] = Math.max(numbers[at + 2]! - left, 0);
+  numbers[at + PREVIOUS] = Math.max(numbers[at + PREVIOUS]! - toPrevious, 0);
 }
 
 /** Returns the microseconds until no units count. */
@@ -120,27 +140,47 @@ export function resetAfterSlidingWindow(
   limit: SlidingWindowLimit,
   { numbers, at, now }: State,
 ): number {
-  if (numbers[at + 1]! > 0) return numbers[at]! + 2 * limit.windowUs - now;
-  return numbers[at + 2]! > 0 ? numbers[at]! + limit.windowUs - now : 0;
+  const start = numbers[at + START]!;
+  if (numbers[at + COUNT]! > 0) return start + 2 * limit.windowUs - now;
+  if (numbers[at + PREVIOUS]! > 0) return start + limit.windowUs - now;
+  return 0;
 }
 
-/** Returns the units of the window that was written last, with its start. Older units may all have expired. */
+export function previousCountOf({ numbers, at }: State): number {
+  return numbers[at + PREVIOUS]!;
+}
+
+/** Adds units to the previous window. */
+export function chargePrevious(state: State, units: number): void {
+  state.numbers[state.at + PREVIOUS] = Math.min(previousCountOf(state) + units, MAX_COUNT);
+}
+
+/**
+ * For a key whose limit becomes a sliding log: returns the window that was written last, as one entry. The window
+ * before it is left out, because its units may all have expired.
+ */
 export function newestWindow({ numbers, at }: State): [time: number, units: number] {
-  const [start = 0, units = 0] = numbers.subarray(at);
-  return [start, units];
+  return [numbers[at + START]!, numbers[at + COUNT]!];
 }
 
-/** Fills an empty state with the entries of a log. */
+/** For a key whose limit was a sliding log: fills an empty state with the entries that have not expired. */
 export function fillSlidingWindow(
   limit: SlidingWindowLimit,
   { numbers, at, now }: State,
   entries: readonly [time: number, units: number][],
 ): void {
   const start = startSlidingWindow(limit, now);
-  let [current, previous] = [0, 0];
+  let current = 0;
+  let previous = 0;
   for (const [time, units] of entries) {
-    if (time >= start) current += units;
-    else if (now - time < limit.windowUs) previous += units;
+    if (time >= start) {
+      current += units;
+    } else if (now - time < limit.windowUs) {
+      previous += units;
+    }
   }
-  numbers.set([start, current, previous], at);
+
+  numbers[at + START] = start;
+  numbers[at + COUNT] = current;
+  numbers[at + PREVIOUS] = previous;
 }

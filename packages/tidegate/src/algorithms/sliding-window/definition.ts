@@ -1,4 +1,5 @@
-// The options and words of the sliding window counter, and its factory.
+// Defines the sliding window counter: its options, its stored form, its description for people, and the public
+// factory. The algorithm itself is in arithmetic.ts.
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
@@ -8,11 +9,13 @@ export const SLIDING_WINDOW = defineAlgorithm({
   additive: true,
   options: WINDOW_OPTIONS,
   compile({ limit, window: windowUs, name, soft }): SlidingWindowLimit {
+    // The rule names the format of a stored state. It leaves out `limit`, so a new limit needs no conversion.
     const rule = `sw,${windowUs}`;
     return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
   },
   decode(common, rule): SlidingWindowLimit {
-    return this.compile({ ...common, window: Number(rule.split(",")[1]) }, {});
+    const [, windowUs] = rule.split(",");
+    return this.compile({ ...common, window: Number(windowUs) }, {});
   },
   toLua: ({ limit, windowUs }) => ["sw", limit, windowUs],
 });

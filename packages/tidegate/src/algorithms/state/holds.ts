@@ -1,5 +1,8 @@
-// Holds: the units of a key that reservations hold, and that may come back. Reservations that end at about the same
-// time share one hold, so a key needs no list of its reservations. Lua twin: stores/redis/lua/holds.lua.
+// A reservation takes units as an estimate, and may give them back when it is settled. Until then, they are "held"
+// rather than spent. This file keeps track of a key's held units. Lua twin: stores/redis/lua/holds.lua.
+//
+// Reservations that end at about the same time share one hold, so a key needs no list of them. Example: with a ttl of a
+// minute, all reservations that end between 12:00 and 12:01 share the hold that lasts until 12:01.
 
 import { type CompiledLimit, isPermits } from "../dispatch.ts";
 import { startOfCount } from "../window-count.ts";
@@ -7,16 +10,17 @@ import { mapLimits, type State } from "./state.ts";
 
 /** All instants are in microseconds. */
 export interface KeyHold {
+  /** The number of units. */
   readonly held: number;
-  /** The start of the period in which the units were taken, see latestStart(). */
+  /** The start of the period in which the units were taken; see latestStart(). */
   readonly at: number;
-  /** When the units count as spent. */
+  /** The instant from which the units count as spent. */
   readonly until: number;
 }
 
-/** The hold of a reservation, and the units by which it changes. */
+/** Adds the units of a reservation to its hold, or removes them if `held` is negative. */
 export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
-  /** When the reservation ends. Its hold ends less than one ttl later. */
+  /** The end of the reservation, and its length. */
   readonly ends: number;
   readonly ttlUs: number;
 }
@@ -24,35 +28,47 @@ export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
 /** Maximum number of holds of a key. The units of further ones count as spent. */
 export const MAX_HOLDS = 128;
 
-/** Time to retry for a request that lacks only held units or permits, in microseconds. */
+/** Held units and permits may come back at any moment. A request that lacks only those retries after this time. */
 export const HELD_RETRY_US = 1_000_000;
 
-/** Returns the holds after units of reservations were added or removed. */
-export function changeHolds(
-  holds: readonly KeyHold[],
-  { at, ends, ttlUs, held: units }: HoldChange,
-  now: number,
-): KeyHold[] {
-  const until = ends + ((ttlUs - (ends % ttlUs)) % ttlUs);
-  let held = units;
-  const kept = holds.filter((hold) => {
-    const isOwn = hold.at === at && hold.until === until;
-    if (isOwn) held += hold.held;
-    return !isOwn && hold.until > now;
-  });
-  if (held > 0 && kept.length < MAX_HOLDS) kept.push({ held, at, until });
-  return kept;
+/** Returns the holds of a key after a change, without those that have expired. */
+export function changeHolds(holds: readonly KeyHold[], change: HoldChange, now: number): KeyHold[] {
+  const { at } = change;
+  const until = roundUp(change.ends, change.ttlUs);
+
+  const changed: KeyHold[] = [];
+  let { held } = change;
+  for (const hold of holds) {
+    if (hold.at === at && hold.until === until) {
+      held += hold.held;
+    } else if (hold.until > now) {
+      changed.push(hold);
+    }
+  }
+
+  if (held > 0 && changed.length < MAX_HOLDS) {
+    changed.push({ held, at, until });
+  }
+  return changed;
 }
 
-/** Returns the units that are held. @param since leaves out those of windows that ended before. */
-export function heldOf(holds: readonly KeyHold[], now: number, since = 0) {
-  return holds.reduce(
-    (sum, hold) => sum + (hold.until > now && hold.at >= since ? hold.held : 0),
-    0,
-  );
+function roundUp(instant: number, stepUs: number): number {
+  return instant + ((stepUs - (instant % stepUs)) % stepUs);
 }
 
-/** Whether held units can come back to a limit. */
+/**
+ * Returns the units that are held at `now`.
+ * @param since the start of a limit's period. Units taken before it are not in that limit's count, and are left out.
+ */
+export function heldOf(holds: readonly KeyHold[], now: number, since = 0): number {
+  let units = 0;
+  for (const hold of holds) {
+    if (hold.until > now && hold.at >= since) units += hold.held;
+  }
+  return units;
+}
+
+/** Whether held units can come back to a limit. A leaky bucket takes none back, and permits are released instead. */
 export function takesBack(limit: CompiledLimit): boolean {
   return !isPermits(limit) && limit.algorithm !== "leaky-bucket";
 }
@@ -65,5 +81,6 @@ export function startOf({ algorithm }: CompiledLimit, state: State): number | un
 
 /** Returns the start of a key's newest period, or 0. Units taken since then are in the same period of each limit. */
 export function latestStart(limits: readonly CompiledLimit[], keyState: State): number {
-  return Math.max(...mapLimits(limits, keyState, (limit, state) => startOf(limit, state) ?? 0));
+  const starts = mapLimits(limits, keyState, (limit, state) => startOf(limit, state) ?? 0);
+  return Math.max(...starts);
 }

@@ -1,5 +1,7 @@
-// The metadata of a key: its block, the choice of its last charge, and the counts of limits that are not in force. Most
-// keys have none. Lua twin: lua/metadata.lua.
+// The metadata of a key: the parts of its state that most keys do not have. Lua twin: lua/metadata.lua.
+// - Its block, during which all its requests are denied.
+// - The plan or limits that its last charge has chosen.
+// - Its inactive counts: those of limits that no longer apply. They are kept in case the change is undone.
 
 import { keptForPrevious } from "../calendar-window/arithmetic.ts";
 import {
@@ -12,14 +14,14 @@ import {
 } from "../dispatch.ts";
 import type { State } from "./state.ts";
 
-/** Never changed: a key gets new metadata instead. All instants are in microseconds. */
+/** Immutable: a key gets new metadata instead. All instants are in microseconds. */
 export interface KeyMetadata {
-  /** The policy's `choice` at the last charge. */
+  /** The plan or limits that the last charge has chosen, as in Policy.choice; "" if it has chosen none. */
   readonly choice: string;
   /** End of the block, and its whole length. Both are 0 without a block. */
   readonly blockedUntil: number;
   readonly blockUs: number;
-  /** The count that left last comes first. */
+  /** The count that became inactive last comes first. */
   readonly inactive: readonly LimitCount[];
   readonly merged: MergedCount;
   /** When `inactive` and `merged` have all expired; 0 if there are none. */
@@ -28,7 +30,7 @@ export interface KeyMetadata {
 
 /** The state of one limit, with numbers of its own. */
 export interface LimitCount {
-  /** See countIdOf(). */
+  /** The id and rule of its limit, as countIdOf() encodes them. */
   readonly id: string;
   readonly limit: CompiledLimit;
   readonly numbers: Float64Array;
@@ -57,39 +59,55 @@ export function metadataOf({ metadata }: State): KeyMetadata {
 /** Returns the microseconds until a key's block ends; 0 if it is not blocked. */
 export function blockedFor(keyState: State): number {
   const { blockedUntil, blockUs } = metadataOf(keyState);
-  return blockUs === 0 ? 0 : Math.min(Math.max(blockedUntil - keyState.now, 0), blockUs);
+  if (blockUs === 0) return 0;
+
+  // After a step back of the clock, a block lasts no longer than its whole length.
+  return Math.min(Math.max(blockedUntil - keyState.now, 0), blockUs);
 }
 
-/**
- * Returns the metadata at `now`, without an expired block or expired counts; the same object if nothing has changed.
- * After a step back of the clock, a block lasts no longer than its whole length.
- */
+/** Returns the metadata without an expired block or expired counts; the same object if nothing has changed. */
 export function advanceMetadata(metadata: KeyMetadata, now: number): KeyMetadata {
   const { blockedUntil, blockUs, inactiveUntil } = metadata;
-  let next = metadata;
-  if (inactiveUntil > 0 && inactiveUntil <= now) next = { ...next, ...NO_COUNTS };
-  if (blockedUntil > 0 && blockedUntil <= now) return { ...next, ...NO_BLOCK };
-  return blockedUntil > now + blockUs ? { ...next, blockedUntil: now + blockUs } : next;
+  const haveCountsExpired = inactiveUntil > 0 && inactiveUntil <= now;
+  const advanced = haveCountsExpired ? { ...metadata, ...NO_COUNTS } : metadata;
+
+  const hasBlockEnded = blockedUntil > 0 && blockedUntil <= now;
+  if (hasBlockEnded) return { ...advanced, ...NO_BLOCK };
+
+  const isClockSteppedBack = blockedUntil > now + blockUs;
+  return isClockSteppedBack ? { ...advanced, blockedUntil: now + blockUs } : advanced;
 }
 
-/** Adapts metadata to a change of the wall clock. */
+/** Returns the metadata after a step of the wall clock. The numbers of its inactive counts are changed in place. */
 export function followClockMetadata(metadata: KeyMetadata, step: ClockStep): KeyMetadata {
-  const { us } = step;
   const { blockedUntil, inactive, merged, inactiveUntil } = metadata;
-  for (const count of inactive) followClock(count.limit, stateOfCount(count, 0), step);
-  // Windows keep to the wall clock, so no end of counts moves back.
-  const later = (instant: number) => instant && instant + Math.max(us, 0);
+  for (const count of inactive) {
+    followClock(count.limit, stateOfCount(count, 0), step);
+  }
+
+  // Some of the counts may be windows, which keep to the wall clock. So their end must not move back.
+  const forwardUs = Math.max(step.us, 0);
   return {
     ...metadata,
-    blockedUntil: blockedUntil && blockedUntil + us,
-    merged: { units: merged.units, from: later(merged.from), until: later(merged.until) },
-    inactiveUntil: later(inactiveUntil),
+    blockedUntil: shift(blockedUntil, step.us),
+    merged: {
+      units: merged.units,
+      from: shift(merged.from, forwardUs),
+      until: shift(merged.until, forwardUs),
+    },
+    inactiveUntil: shift(inactiveUntil, forwardUs),
   };
 }
 
-/** Whether a key is blocked, or an inactive limit has no units left or holds permits. */
+/** Moves an instant, except for 0, which stands for none. */
+function shift(instant: number, us: number): number {
+  return instant === 0 ? 0 : instant + us;
+}
+
+/** Whether the metadata may still deny a request, so that a full store must not delete its key. */
 export function isLimiting(metadata: KeyMetadata, now: number): boolean {
   if (metadata.blockedUntil > now || metadata.merged.until > now) return true;
+
   return metadata.inactive.some((count) => {
     const { limit } = count;
     return isPermits(limit) ? endOf(count) > now : usedOf(count, now) >= limit.limit;
@@ -98,21 +116,24 @@ export function isLimiting(metadata: KeyMetadata, now: number): boolean {
 
 /** Size in memory, in bytes. */
 export function bytesOfMetadata({ choice, inactive }: KeyMetadata): number {
-  const counts = inactive.reduce((sum, { entries }) => sum + (entries?.[0]?.bytes ?? 0), 0);
-  return METADATA_BYTES + choice.length + COUNT_BYTES * inactive.length + counts;
+  const entryBytes = inactive.reduce((sum, { entries }) => sum + (entries?.[0]?.bytes ?? 0), 0);
+  return METADATA_BYTES + choice.length + COUNT_BYTES * inactive.length + entryBytes;
 }
 
+/** Returns a view of a count, for the operations of dispatch.ts. */
 export function stateOfCount({ numbers, entries }: LimitCount, now: number): State {
   return { numbers, at: 0, now, entries, index: 0 };
 }
 
 /** Returns the instant from which a count is as if never used. */
 export function endOf(count: LimitCount): number {
+  // Seen from the time 0, the duration until the end is the instant of the end.
   const state = stateOfCount(count, 0);
   return Math.max(resetAfterUs(count.limit, state), keptForPrevious(count.limit, state));
 }
 
 /** Returns the units in use that another limit can take over. Does not change the count. */
 export function usedOf(count: LimitCount, now: number): number {
-  return lasting(count.limit, stateOfCount({ ...count, numbers: count.numbers.slice() }, now));
+  const copy = { ...count, numbers: count.numbers.slice() };
+  return lasting(count.limit, stateOfCount(copy, now));
 }

@@ -1,5 +1,6 @@
-// The permits of one key, by id and in a list sorted by expiry. So the first and the last expiry are found at once,
-// however many permits are held.
+// The permits that one key holds under a concurrency limit. Each has an id, a number of units, and an expiry in
+// microseconds. They are kept in a map by id, and in a list sorted by expiry. So a permit, the first expiry and the
+// last are each found at once, however many permits are held.
 
 import { type Linked, LinkedList } from "./linked-list.ts";
 
@@ -13,8 +14,12 @@ export interface LinkedPermit extends PermitHeld, Linked<LinkedPermit> {
   expiresAt: number;
 }
 
+/** Sizes in memory, as measured. */
+const EMPTY_BYTES = 340;
+const PERMIT_BYTES = 160;
+
 export class Permits {
-  /** Only this class changes these two. */
+  /** The permits by id, and by expiry. Stores read these two to save the permits, but only this class changes them. */
   readonly held = new Map<string, LinkedPermit>();
   readonly list = new LinkedList<LinkedPermit>();
   /**
@@ -29,65 +34,53 @@ export class Permits {
 
   /** Adds a permit, which must not be held yet. */
   add(id: string, units: number, expiresAt: number): void {
-    const held = { id, units, expiresAt, before: undefined, after: undefined };
-    this.held.set(id, held);
-    this.#link(held);
+    const permit = { id, units, expiresAt, before: undefined, after: undefined };
+    this.held.set(id, permit);
+    this.#link(permit);
   }
 
   /** Removes a permit and returns its units; 0 if it is not held. */
   remove(id: string): number {
-    const held = this.held.get(id);
-    if (held === undefined) return 0;
+    const permit = this.held.get(id);
+    if (permit === undefined) return 0;
+
     this.held.delete(id);
-    this.#unlink(held);
-    return held.units;
+    this.#unlink(permit);
+    return permit.units;
   }
 
   /** Changes the expiry of a permit. Returns false if it is not held. */
   extend(id: string, expiresAt: number): boolean {
-    const held = this.held.get(id);
-    if (held === undefined) return false;
-    this.#unlink(held);
-    held.expiresAt = expiresAt;
-    this.#link(held);
+    const permit = this.held.get(id);
+    if (permit === undefined) return false;
+
+    this.#unlink(permit);
+    permit.expiresAt = expiresAt;
+    this.#link(permit);
     return true;
   }
 
   /** Removes all expired permits and returns their units. */
   expire(now: number): number {
     let units = 0;
-    while (this.list.first !== undefined && this.list.first.expiresAt <= now)
+    while (this.list.first !== undefined && this.list.first.expiresAt <= now) {
       units += this.remove(this.list.first.id);
+    }
     return units;
   }
 
-  /** Shortens all permits that would expire after `latest`. */
+  /** Shortens all permits that would expire after `latest`. The list stays sorted. */
   endBy(latest: number): void {
-    for (
-      let held = this.list.last;
-      held !== undefined && held.expiresAt > latest;
-      held = held.before
-    ) {
-      held.expiresAt = latest;
+    let permit = this.list.last;
+    while (permit !== undefined && permit.expiresAt > latest) {
+      permit.expiresAt = latest;
+      permit = permit.before;
     }
   }
 
-  /** Moves every expiry by `us`. */
+  /** Moves every expiry along with a step of the wall clock by `us`. */
   followClock(us: number): void {
-    for (const held of this.held.values()) held.expiresAt += us;
-  }
-
-  copy(): Permits {
-    const copy = new Permits();
-    for (let held = this.list.first; held !== undefined; held = held.after) {
-      copy.add(held.id, held.units, held.expiresAt);
-    }
-    return copy;
-  }
-
-  /** Size in memory, in bytes, as measured. */
-  get bytes(): number {
-    return 340 + 160 * this.held.size;
+    for (const permit of this.held.values()) permit.expiresAt += us;
   }
 
   /** Returns the first expiry; 0 if there are no permits. */
@@ -100,31 +93,52 @@ export class Permits {
     return this.list.last?.expiresAt ?? 0;
   }
 
-  /** Returns the time at which `missing` units will have expired. At least as many must be held. */
-  endOf(missing: number): number {
-    let left = missing;
-    for (let held = this.list.first; held !== undefined; held = held.after) {
-      left -= held.units;
-      if (left <= 0) return held.expiresAt;
+  /** Returns the instant by which permits of `units` in total will have expired; Infinity if fewer are held. */
+  endOf(units: number): number {
+    let left = units;
+    for (let permit = this.list.first; permit !== undefined; permit = permit.after) {
+      left -= permit.units;
+      if (left <= 0) return permit.expiresAt;
     }
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Inserts a permit into the list, behind those that expire no later. */
-  #link(held: LinkedPermit): void {
+  copy(): Permits {
+    const copy = new Permits();
+    for (let permit = this.list.first; permit !== undefined; permit = permit.after) {
+      copy.add(permit.id, permit.units, permit.expiresAt);
+    }
+    return copy;
+  }
+
+  /** Size in memory, in bytes. */
+  get bytes(): number {
+    return EMPTY_BYTES + PERMIT_BYTES * this.held.size;
+  }
+
+  /** Inserts a permit into the list, behind all that expire no later. */
+  #link(permit: LinkedPermit): void {
+    // From the last insertion, walk back over the permits that expire later...
     let before = this.#recent;
-    while (before !== undefined && before.expiresAt > held.expiresAt) before = before.before;
+    while (before !== undefined && before.expiresAt > permit.expiresAt) {
+      before = before.before;
+    }
+
+    // ...or forward over those that do not.
     let after = before === undefined ? this.list.first : before.after;
-    while (after !== undefined && after.expiresAt <= held.expiresAt) {
+    while (after !== undefined && after.expiresAt <= permit.expiresAt) {
       before = after;
       after = after.after;
     }
-    this.list.insertAfter(before, held);
-    this.#recent = held;
+
+    this.list.insertAfter(before, permit);
+    this.#recent = permit;
   }
 
-  #unlink(held: LinkedPermit): void {
-    if (this.#recent === held) this.#recent = held.before ?? held.after;
-    this.list.remove(held);
+  #unlink(permit: LinkedPermit): void {
+    if (this.#recent === permit) {
+      this.#recent = permit.before ?? permit.after;
+    }
+    this.list.remove(permit);
   }
 }

@@ -1,13 +1,21 @@
-// Refunds: units given back to a token bucket while units taken later are in use. These then return earlier. A receipt
-// for them must include that, or giving them back would free units of other requests. So receipts hold a position on a
-// separate timeline, which refunds do not move: the position of an instant is the instant plus all refunds so far. Lua
-// twin: refunds.lua.
+// Keeps the receipts of a token bucket valid while other requests give units back. Lua twin: refunds.lua.
+//
+// Units return to a bucket in the order in which they were taken. A receipt records by when its units will have
+// returned, so that only the rest can be given back. But a refund lets all units behind it return earlier.
+//
+// Example: at 1/s, A and then B take 5 units each at the time 0. Those of A return by 5 s, and those of B by 10 s. If A
+// gives its units back at once, those of B return by 5 s. A refund of B at 6 s must then free nothing: any units in use
+// belong to other requests.
+//
+// So a receipt holds a "position" instead of an instant: the instant plus the sizes of all refunds so far. Refunds do
+// not move positions. In the example, A's refund has the position 5 s and the size 5 s. B keeps the position 10 s, and
+// instantOf() subtracts the refunds before it, which gives 5 s. All numbers are microseconds.
 
 /** The refunds to one limit of a key. */
 export interface Refunds {
-  /** Microseconds of all refunds whose position has passed, or whose positions are no longer kept. */
+  /** The total size of the refunds that count for every receipt, so that their positions are no longer needed. */
   passed: number;
-  /** The other refunds: their positions on the timeline, ascending, and their sizes in microseconds. */
+  /** The other refunds, in ascending order of their positions. `sizes[i]` belongs to `positions[i]`. */
   positions: number[];
   sizes: number[];
 }
@@ -28,17 +36,25 @@ export function positionOf(refunds: Refunds, instant: number): number {
   return instant + totalOf(refunds);
 }
 
-/** Returns the position of the instant at which all units will have returned, including those just taken. */
+/**
+ * Returns the position for the receipt of units just taken, and drops the positions of refunds if they are out of date.
+ * @param instant the time at which the bucket is full again.
+ */
 export function positionTaken(refunds: Refunds, instant: number): number {
   const position = positionOf(refunds, instant);
+
+  // The newest units normally lie behind all refunds. If not, the clock was stepped back, the key was reset, or its
+  // rate has changed. The old positions then mean nothing, and only the total is kept.
   const last = refunds.positions.at(-1);
-  // After a step back of the clock, a reset or a changed rate, all units return earlier than the refunds assume.
-  if (last !== undefined && last > position)
-    Object.assign(refunds, createRefunds(totalOf(refunds)));
+  if (last !== undefined && last > position) {
+    refunds.passed = totalOf(refunds);
+    refunds.positions = [];
+    refunds.sizes = [];
+  }
   return position;
 }
 
-/** Returns the current instant of a position, or an earlier one. */
+/** Returns the current instant of a position. If refunds were merged, it may be too early, but never too late. */
 export function instantOf({ passed, positions, sizes }: Refunds, position: number): number {
   let instant = position - passed;
   for (let index = 0; index < positions.length && positions[index]! <= position; index += 1) {
@@ -47,33 +63,42 @@ export function instantOf({ passed, positions, sizes }: Refunds, position: numbe
   return instant;
 }
 
-/** Adds a refund of `size` microseconds. Units behind its position return earlier by this time. */
+/** Records a refund of `size` microseconds. Units behind its position return earlier by this time. */
 export function addRefund(refunds: Refunds, position: number, size: number, now: number): void {
   if (size <= 0) return;
+
   const { positions, sizes } = refunds;
-  const after = positions.findIndex((other) => other > position);
-  const index = after === -1 ? positions.length : after;
+  const firstBehind = positions.findIndex((other) => other > position);
+  const index = firstBehind === -1 ? positions.length : firstBehind;
   positions.splice(index, 0, position);
   sizes.splice(index, 0, size);
-  // All units before these refunds have returned.
+
+  compactPassed(refunds, now);
+  if (positions.length > MAX_REFUNDS) mergeNearest(refunds);
+}
+
+/** Once all units before a refund have returned, it counts for every receipt that matters, and joins `passed`. */
+function compactPassed(refunds: Refunds, now: number): void {
+  const { positions, sizes } = refunds;
   while (positions.length > 0 && positions[0]! - refunds.passed - sizes[0]! <= now) {
     refunds.passed += sizes[0]!;
     positions.shift();
     sizes.shift();
   }
-  if (positions.length > MAX_REFUNDS) joinNearest(refunds);
 }
 
 /**
- * Merges the two nearest refunds at the position of the first. Units between them then seem to return too early.
+ * Merges the two nearest refunds at the position of the first. Units between them then seem to return too early, so
+ * their receipts give back too little, which is the safe side.
  */
-function joinNearest({ positions, sizes }: Refunds): void {
-  let nearest = 1;
+function mergeNearest({ positions, sizes }: Refunds): void {
+  const gapBefore = (index: number) => positions[index]! - positions[index - 1]!;
+  let second = 1;
   for (let index = 2; index < positions.length; index += 1) {
-    const distance = positions[index]! - positions[index - 1]!;
-    if (distance < positions[nearest]! - positions[nearest - 1]!) nearest = index;
+    if (gapBefore(index) < gapBefore(second)) second = index;
   }
-  sizes[nearest - 1]! += sizes[nearest]!;
-  positions.splice(nearest, 1);
-  sizes.splice(nearest, 1);
+
+  sizes[second - 1]! += sizes[second]!;
+  positions.splice(second, 1);
+  sizes.splice(second, 1);
 }

@@ -1,4 +1,10 @@
-// The state on which all algorithms work: a view of one key's numbers at one instant.
+// The state on which all algorithms work: a view of one key's numbers at one instant. A store keeps the numbers of many
+// keys in one Float64Array, so that a million keys cost the garbage collector nothing. The limits of a key lie side by
+// side in it. For a token bucket (2 numbers) and a sliding window (3):
+//
+//   numbers:   ... other keys | bucket  bucket | window  window  window | other keys ...
+//                               ^ `at` of the    ^ `at` of the second limit, whose `index` is 1
+//                                 key, and of its first limit
 
 import type { LimitBase } from "../limit-base.ts";
 import type { EntryLog } from "./entry-log.ts";
@@ -7,9 +13,9 @@ import type { Permits } from "./permits.ts";
 /** By limit: the entries of a log, or the permits held. Undefined for limits whose state is plain numbers. */
 export type KeyEntries = (EntryLog | Permits | undefined)[];
 
-/** The state of one limit of a key. That of the first limit also stands for the whole key: the others follow it. */
+/** The state of one limit of a key. That of the first limit also stands for the whole key, as `keyState`. */
 export interface State {
-  /** The limit's numbers begin at `numbers[at]`. The file of each algorithm explains them. */
+  /** The limit's numbers begin at `numbers[at]`. The arithmetic.ts of each algorithm has their layout. */
   readonly numbers: Float64Array;
   readonly at: number;
   /** In whole microseconds. Call advance() before any other operation, to bring the numbers to this instant. */
@@ -17,7 +23,10 @@ export interface State {
   /** The limit's entries are `entries[index]`. Undefined if no limit has any. */
   readonly entries: KeyEntries | undefined;
   readonly index: number;
-  /** Only in the state of a whole key in memory, and only if it has any. See metadataOf(). */
+  /**
+   * The key's block and its counts of earlier limits, if it has any. Only the state of a whole key in memory has it.
+   * Read it with metadataOf(), which has its type: importing that here would be a cycle.
+   */
   readonly metadata?: object | undefined;
 }
 
@@ -26,18 +35,22 @@ export function createState(numbers: Float64Array, now: number, entries?: KeyEnt
   return { numbers, at: 0, now, entries, index: 0 };
 }
 
-const BLOCK_NUMBERS = 1_024;
-let block = new Float64Array(0);
-let used = 0;
+// A Float64Array is slow to create, so short-lived states are cut from a shared one. No part of it is used twice: when
+// it is used up, it is left to the garbage collector.
+const POOL_NUMBERS = 1_024;
+let pool = new Float64Array(0);
+let poolUsed = 0;
 
-/** Returns a state of zeros for brief use. Such states share blocks, because a Float64Array is slow to create. */
+/** Returns a state of `width` zeros. Do not store it for long, because it keeps its whole pool alive. */
 export function briefState(width: number, now: number, entries?: KeyEntries): State {
-  if (used + width > block.length) {
-    block = new Float64Array(BLOCK_NUMBERS);
-    used = 0;
+  if (poolUsed + width > pool.length) {
+    pool = new Float64Array(POOL_NUMBERS);
+    poolUsed = 0;
   }
-  used += width;
-  return { numbers: block, at: used - width, now, entries, index: 0 };
+
+  const at = poolUsed;
+  poolUsed += width;
+  return { numbers: pool, at, now, entries, index: 0 };
 }
 
 /** Returns how many numbers a key has under these limits. */
@@ -50,8 +63,11 @@ export function widthOf(limits: readonly LimitBase[]): number {
 /** Returns the state of `limits[index]`, from the state of the key. */
 export function stateOfLimit(limits: readonly LimitBase[], keyState: State, index: number): State {
   if (index === 0) return keyState;
+
   let { at } = keyState;
-  for (let before = 0; before < index; before += 1) at += limits[before]!.width;
+  for (let before = 0; before < index; before += 1) {
+    at += limits[before]!.width;
+  }
   return { numbers: keyState.numbers, at, now: keyState.now, entries: keyState.entries, index };
 }
 
@@ -62,8 +78,9 @@ export function mapLimits<Limit extends LimitBase, Result>(
   visit: (limit: Limit, state: State) => Result,
 ): Result[] {
   const results = new Array<Result>(limits.length);
-  for (let index = 0; index < limits.length; index += 1)
+  for (let index = 0; index < limits.length; index += 1) {
     results[index] = visit(limits[index]!, stateOfLimit(limits, keyState, index));
+  }
   return results;
 }
 

@@ -1,4 +1,5 @@
-// The options and words of the token bucket, and its factory.
+// Defines the token bucket: its options and their validation, its description for people, and the public factory.
+// The algorithm itself is in arithmetic.ts.
 
 import { optionError } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
@@ -7,13 +8,16 @@ import {
   type CommonValues,
   compileWith,
   defineAlgorithm,
-  NAME,
-  NAME_OR_ID,
-  SOFT,
-  type SoftOptions,
 } from "../algorithm.ts";
+import { NAME, NAME_OR_ID, SOFT, type SoftOptions } from "../common-options.ts";
 import { RATE, unitsOption } from "../number-options.ts";
-import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
+import {
+  type BucketLimit,
+  bucketOf,
+  MAX_EXACT,
+  MAX_FILL_US,
+  type TokenBucketLimit,
+} from "./bucket-limit.ts";
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
 export interface TokenBucketOptions<Unit extends string = string> extends SoftOptions<Unit> {
@@ -34,7 +38,8 @@ export const TOKEN_BUCKET = defineAlgorithm({
   },
   compile({ capacity, refill, name, soft }, written): TokenBucketLimit {
     const bucket = bucketOf({ capacity, ...refill, name, soft });
-    validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
+    const size = `a capacity of ${capacity}`;
+    validateBucket(bucket, { field: "refill", rate: written.refill, size });
     return { algorithm: "token-bucket", ...bucket };
   },
   ...bucketFormat("token-bucket"),
@@ -62,32 +67,38 @@ export function tokenBucket<Unit extends string = never>(
   return { algorithm: "token-bucket", ...options };
 }
 
-/** Both buckets have one format. Decoding skips validateBucket(), because a node's share may exceed its bounds. */
+/**
+ * Returns `decode` and `toLua` for a token bucket or a leaky bucket. Both have a rule such as "tb,100000,1,50": the
+ * code of the algorithm, the period in microseconds, the units per period, and the capacity.
+ */
 export function bucketFormat<const Name extends string>(algorithm: Name) {
   return {
+    // This skips validateBucket(), because one node's share of a valid bucket may exceed its bounds.
     decode({ limit: capacity, name, soft }: CommonValues, rule: string) {
       const [, periodUs, units] = rule.split(",");
       const rate = { periodUs: Number(periodUs), units: Number(units) };
       return { algorithm, ...bucketOf({ capacity, ...rate, name, soft }), rule };
     },
     toLua({ rule, limit, periodUs, units }: BucketLimit) {
-      // Redis reads `false` faster than a number.
-      return [rule.slice(0, 2), limit, periodUs, units !== 1 && units];
+      const code = rule.slice(0, 2);
+      // Most rates have one unit per period. `false` stands for that, because Redis reads it faster than a number.
+      return [code, limit, periodUs, units === 1 ? false : units];
     },
   };
 }
 
-/** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */
+/**
+ * Rejects a bucket that takes more than 100 years to fill, or whose rate it cannot compute exactly. The second argument
+ * is for the message: the option with the rate, its value as written, and the bucket's size in words.
+ */
 export function validateBucket(
   limit: BucketLimit,
-  field: string,
-  rate: unknown,
-  size: string,
+  { field, rate, size }: { field: string; rate: unknown; size: string },
 ): void {
   if (limit.windowUs > MAX_FILL_US) {
     throw invalid({ path: [field], wrong: `must fill ${size} within 36500d`, got: show(rate) });
   }
-  if (limit.limit * limit.units > 2 ** 52) {
+  if (limit.limit * limit.units > MAX_EXACT) {
     const expected = `a rate that stays exact with ${size}`;
     throw optionError(field, expected, rate, "write one with fewer digits, or use a window");
   }

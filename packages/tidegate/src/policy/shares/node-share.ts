@@ -4,7 +4,7 @@
 // with the share's rate. So it passes if the share is unused, and again 72 s later.
 
 import { type CompiledLimit, isBucket } from "../../algorithms/dispatch.ts";
-import { bucketOf } from "../../algorithms/token-bucket/arithmetic.ts";
+import { bucketOf } from "../../algorithms/token-bucket/bucket-limit.ts";
 import { type Policy, withOtherLimits } from "../policy.ts";
 import { isQuota } from "../thresholds.ts";
 import { partOfLimit } from "./share.ts";

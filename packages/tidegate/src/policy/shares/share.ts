@@ -5,7 +5,7 @@ import {
   type BucketLimit,
   bucketOf,
   MAX_FILL_US,
-} from "../../algorithms/token-bucket/arithmetic.ts";
+} from "../../algorithms/token-bucket/bucket-limit.ts";
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All

@@ -10,10 +10,10 @@ import {
   type CalendarPeriod,
   type CalendarStart,
   createCalendar,
-  isTimeZone,
   USUAL_STARTS,
   WEEKDAYS,
 } from "../../../src/algorithms/calendar-window/calendar.ts";
+import { isTimeZone } from "../../../src/algorithms/calendar-window/time-zone.ts";
 
 const SECOND_US = 1_000_000;
 const HOUR_US = 3_600 * SECOND_US;

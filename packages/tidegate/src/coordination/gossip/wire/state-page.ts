@@ -7,7 +7,8 @@ import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts"
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { NO_METADATA } from "../../../algorithms/state/metadata.ts";
 import { createState, mapLimits, widthOf } from "../../../algorithms/state/state.ts";
-import { isInRange, MAX_FILL_US } from "../../../algorithms/token-bucket/arithmetic.ts";
+import { isInRange } from "../../../algorithms/token-bucket/arithmetic.ts";
+import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
