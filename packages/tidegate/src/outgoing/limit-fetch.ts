@@ -9,9 +9,9 @@ import { withResolvers } from "../platform/es2024.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { copyFetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
-import { nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses.ts";
-import { requirePauses } from "./require-pauses.ts";
-import { isWebStream, watch, withBody } from "./watch.ts";
+import { nowMs, PAUSED, Pauses, sleep, UP_TO_A_DAY } from "./pauses/pauses.ts";
+import { requirePauses } from "./pauses/require-pauses.ts";
+import { isWebStream, watch, withBody } from "./watch-stream.ts";
 
 interface Call {
   readonly key: KeyRequest;

@@ -5,7 +5,7 @@ import { type ByRequest, validateFunction } from "../middleware/core/options/opt
 import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
 import type { AnyFetch } from "./fetch-arguments.ts";
-import type { ApiQuota } from "./quota-headers.ts";
+import type { ApiQuota } from "./pauses/quota-headers.ts";
 
 /** Options of `limitFetch`. A function receives a copy of the request, which has the body only if that is a string. */
 export interface LimitFetchOptions<Name extends string = string> {

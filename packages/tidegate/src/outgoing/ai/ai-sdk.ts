@@ -1,13 +1,13 @@
 // The adapter for the Vercel AI SDK.
 
-import type { ResponseHead } from "../quota-headers.ts";
-import { textsOf } from "./apis.ts";
+import type { ResponseHead } from "../pauses/quota-headers.ts";
+import { textsOf } from "./apis/apis.ts";
+import { anthropicTokens, openAiTokens } from "./apis/usage-formats.ts";
 import { Budget, type Turn } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
 import type { BudgetOptions } from "./options.ts";
 import type { UsageReport } from "./token-meter.ts";
 import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
-import { anthropicTokens, openAiTokens } from "./usage.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
 export interface AiSdkCall {

@@ -9,10 +9,10 @@ import { isZeroDuration, parseDurationWithUnit } from "../../options/duration.ts
 import { show } from "../../options/problem.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses.ts";
-import type { ResponseHead } from "../quota-headers.ts";
-import { requirePauses } from "../require-pauses.ts";
-import { watch } from "../watch.ts";
+import { PAUSED, Pauses, sleep, UP_TO_A_DAY } from "../pauses/pauses.ts";
+import type { ResponseHead } from "../pauses/quota-headers.ts";
+import { requirePauses } from "../pauses/require-pauses.ts";
+import { watch } from "../watch-stream.ts";
 import { DeniedCall, describeDeniedCall, type Failure } from "./denied-call.ts";
 import { deniedLimits, fit, lower } from "./fit-estimate.ts";
 import {

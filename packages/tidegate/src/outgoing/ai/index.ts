@@ -7,5 +7,5 @@ export {
   limitAnthropic,
   limitModelFetch,
   type ModelFetchOptions,
-} from "./http.ts";
+} from "./http-adapters.ts";
 export type { BudgetKey, BudgetOptions, ModelCall, Price, TokenUsage } from "./options.ts";

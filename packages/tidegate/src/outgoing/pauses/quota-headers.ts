@@ -1,7 +1,7 @@
 // Reads the quotas and the wait that another API states in its response. docs/api-headers.md has the forms and their
 // sources. The results have no upper bound; the caller applies one.
 
-import { readDecimal, readHeaderTime, roundWait, splitHeader } from "../options/header-time.ts";
+import { readDecimal, readHeaderTime, roundWait, splitHeader } from "../../options/header-time.ts";
 
 /**
  * The state of a quota of another API, as one of its responses states it.

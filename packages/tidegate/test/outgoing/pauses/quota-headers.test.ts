@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "vitest";
-import { readQuotas, readWaitMs } from "../../src/outgoing/quota-headers.ts";
+import { readQuotas, readWaitMs } from "../../../src/outgoing/pauses/quota-headers.ts";
 
 const NOW_MS = Date.UTC(2026, 9, 21, 7, 28);
-const PAGE = new URL("../../../../docs/api-headers.md", import.meta.url);
+const PAGE = new URL("../../../../../docs/api-headers.md", import.meta.url);
 const UNIX_RESET = ["X-RateLimit-Remaining: 5", "X-RateLimit-Reset: 1792567710"];
 const DATE = "Date: Wed, 21 Oct 2026 07:28:00 GMT";
 

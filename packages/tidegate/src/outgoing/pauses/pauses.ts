@@ -1,18 +1,18 @@
 // Follows another API's rate limit: blocks a key for all processes when a response says that its quota is used up.
 
-import { isPermits } from "../algorithms/dispatch.ts";
-import { untilAborted } from "../calls/abort.ts";
-import type { KeyRequest, Limiter } from "../limiter.ts";
-import { reportOnce } from "../middleware/core/misuse.ts";
-import { reportError } from "../middleware/core/report-error.ts";
-import { parseDurationWithUnit } from "../options/duration.ts";
-import { optionError } from "../options/options.ts";
-import { setNewest } from "../platform/collections.ts";
-import { withResolvers } from "../platform/es2024.ts";
-import { systemTimer } from "../runtime/system.ts";
-import { dateAfter } from "../runtime/system-clock.ts";
-import { emitWarning } from "../runtime/warnings.ts";
-import type { LimitFetchOptions } from "./options.ts";
+import { isPermits } from "../../algorithms/dispatch.ts";
+import { untilAborted } from "../../calls/abort.ts";
+import type { KeyRequest, Limiter } from "../../limiter.ts";
+import { reportOnce } from "../../middleware/core/misuse.ts";
+import { reportError } from "../../middleware/core/report-error.ts";
+import { parseDurationWithUnit } from "../../options/duration.ts";
+import { optionError } from "../../options/options.ts";
+import { setNewest } from "../../platform/collections.ts";
+import { withResolvers } from "../../platform/es2024.ts";
+import { systemTimer } from "../../runtime/system.ts";
+import { dateAfter } from "../../runtime/system-clock.ts";
+import { emitWarning } from "../../runtime/warnings.ts";
+import type { LimitFetchOptions } from "../options.ts";
 import {
   isFromCache,
   type ResponseHead,
@@ -20,7 +20,7 @@ import {
   readWaitMs,
   type StatedQuota,
 } from "./quota-headers.ts";
-import { Refill, ROUNDING_MS, SHORTEST_PAUSE_MS } from "./refill.ts";
+import { Refill, ROUNDING_MS, SHORTEST_PAUSE_MS } from "./refill-pattern.ts";
 
 type PauseOptions = Pick<
   LimitFetchOptions,

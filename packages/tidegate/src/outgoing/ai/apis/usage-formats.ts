@@ -1,6 +1,6 @@
 // The formats in which servers report a usage.
 
-import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
+import { countOf, type Json, listOf, type Tokens } from "../tokens.ts";
 
 /** Reads OpenAI's format, with the other names and sums of compatible servers. */
 export function openAiTokens(usage: Json): Tokens {

@@ -3,8 +3,8 @@
 import { validateFunction } from "../../middleware/core/options/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
-import { isWebStream, withBody } from "../watch.ts";
-import { APIS, type Api, FREE_PATH, readOutputSettings } from "./apis.ts";
+import { isWebStream, withBody } from "../watch-stream.ts";
+import { APIS, type Api, FREE_PATH, readOutputSettings } from "./apis/apis.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall, type Failure } from "./denied-call.ts";
 import type { BudgetOptions } from "./options.ts";

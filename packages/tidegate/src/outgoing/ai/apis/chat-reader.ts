@@ -1,8 +1,8 @@
 // Reads responses of Chat Completions and Completions. Many servers have this API, each with habits of its own.
 
-import type { UsageReport } from "./token-meter.ts";
-import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
-import { openAiTokens } from "./usage.ts";
+import type { UsageReport } from "../token-meter.ts";
+import { countOf, type Json, listOf, type Tokens } from "../tokens.ts";
+import { openAiTokens } from "./usage-formats.ts";
 
 const NO_TEXT = /^(?:role|id|type|audio|images|annotations|reasoning_details|\w*signature)$/;
 

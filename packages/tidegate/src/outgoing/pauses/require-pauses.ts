@@ -1,8 +1,8 @@
 // Pauses reach other processes through block(), which the coordination "hybrid" rejects.
 
-import { contextOf } from "../calls/call-context.ts";
-import type { Limiter } from "../limiter.ts";
-import { invalid, show } from "../options/problem.ts";
+import { contextOf } from "../../calls/call-context.ts";
+import type { Limiter } from "../../limiter.ts";
+import { invalid, show } from "../../options/problem.ts";
 
 /**
  * Rejects a hybrid policy before a call is sent. A client of the service has no context, so it reports the failed

@@ -1,9 +1,9 @@
 // The APIs of OpenAI, Anthropic and Ollama: where requests bound the output, and responses report the usage.
 
+import type { Asked, UsageReport } from "../token-meter.ts";
+import { countOf, type Json, listOf } from "../tokens.ts";
 import { createChatReader, promptsOf, textOf } from "./chat-reader.ts";
-import type { Asked, UsageReport } from "./token-meter.ts";
-import { countOf, type Json, listOf } from "./tokens.ts";
-import { anthropicTokens, largest, openAiTokens } from "./usage.ts";
+import { anthropicTokens, largest, openAiTokens } from "./usage-formats.ts";
 
 export interface Api {
   readonly path: RegExp;
