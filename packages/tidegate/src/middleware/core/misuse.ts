@@ -1,8 +1,7 @@
 // Detects middlewares that are set up wrongly but seem to work. Each mistake is reported once, with its remedy. Nothing
 // here changes a decision or stops a request.
 
-import { setNewest } from "../../platform/collections.ts";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { getOrCreate, setNewest } from "../../platform/collections.ts";
 import { guardOnWarning } from "../../runtime/hooks.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { getOrCreate } from "../../platform/memoize.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./response/rate-limit-headers.ts";
 
