@@ -1,18 +1,9 @@
-// Decision, the result of a check. A denial is a value, not an error.
+// Decision, the result of a check, and the decisions that need no count. A denial is a value, not an error.
+// create-decision.ts builds all other decisions from the state of a key.
 
-import {
-  consumed,
-  nextUnitAfterUs,
-  remainingOf,
-  resetAfterUs,
-  waitFor,
-} from "../algorithms/dispatch.ts";
-import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
-import { HELD_RETRY_US, takesBack } from "../algorithms/state/holds.ts";
-import { mapLimits, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import type { Crossing } from "../policy/crossings.ts";
-import { BLOCKED, type Policy } from "../policy/policy.ts";
+import { BLOCKED } from "../policy/policy.ts";
 
 /**
  * Where a decision comes from.
@@ -102,7 +93,7 @@ export interface Decision {
 export interface StoreDecision extends Decision {
   /** In a denial: the next one may start a block, so it must reach the store instead of a cache. */
   readonly mayStartBlock?: true;
-  /** In the denial of a waiter: another limiter has an older one for this key. */
+  /** In the denial of a call that waits for its turn: another limiter has an older such call for this key. */
   readonly isBehind?: true;
 }
 
@@ -119,137 +110,11 @@ export interface LimitStatus {
   readonly resetAfterMs: number;
 }
 
-/** How the limits of a key decided a request. */
-export interface KeyWaits {
-  readonly cost: number;
-  /** Microseconds until the hard limits have room and the block has ended: 0 if allowed, Infinity for never. */
-  readonly wait: number;
-  /** Microseconds until the key's block ends. Default: 0. */
-  readonly blockedUs?: number | undefined;
-  /** Whether the state includes the cost. Default: false, as for a peek. */
-  readonly taken?: boolean;
-  /** By limit, the wait before anything was taken. Optional if all limits are plain. */
-  readonly waits?: ArrayLike<number> | undefined;
-  readonly source: Source;
-}
-
-/** Creates the decision from the key's state after `decide`, `peek` or `takeFrom`. */
-export function createDecision(
-  policy: Policy,
-  key: string,
-  state: State,
-  verdict: KeyWaits,
-): Decision {
-  const { limits, nearRemaining } = policy;
-  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
-  let bound = 0;
-  let remaining = Number.POSITIVE_INFINITY;
-  let nearLimit = blockedUs > 0;
-  for (let index = 0; index < limits.length; index += 1) {
-    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
-    if (left <= nearRemaining[index]!) nearLimit = true;
-    if (left < remaining) {
-      remaining = left;
-      bound = index;
-    }
-  }
-  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
-    bound = boundIndex(policy, state, verdict);
-    if (bound === -1 && blockedUs > 0) {
-      const retryMs = Math.ceil(wait / 1_000);
-      const leftMs = Math.ceil(blockedUs / 1_000);
-      return {
-        ...createBlocked(policy.name, key, { retryMs, leftMs, shadow: policy.shadow }),
-        source,
-      };
-    }
-    bound = Math.max(bound, 0);
-    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
-  }
-  const limit = limits[bound]!;
-  const boundState = stateOfLimit(limits, state, bound);
-  const allowed = wait === 0 || policy.shadow;
-  const isDelayed = policy.delays && wait === 0 && !policy.shadow;
-  const decision = {
-    allowed,
-    policy: policy.name,
-    key,
-    limitName: policy.limitNames[bound]!,
-    limit: limit.limit,
-    remaining,
-    retryAfterMs: allowed ? 0 : toRetryAfterMs(wait),
-    resetAfterMs: Math.ceil(resetAfterUs(limit, boundState) / 1_000),
-    delayMs: isDelayed ? delayOf(policy, taken ? cost : 0, state) : 0,
-    soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
-    nearLimit,
-    shadow: wait > 0 && policy.shadow,
-    source,
-  };
-  return remaining > 0 || wait > 0
-    ? decision
-    : withNextUnit(decision, nextUnitAfterUs(limit, boundState));
-}
-
-/** Adds the time of the next unit to a decision, if there is one. */
-export function withNextUnit(decision: Decision, afterUs: number): Decision {
-  return afterUs > 0 && Number.isFinite(afterUs)
-    ? { ...decision, nextUnitAfterMs: Math.ceil(afterUs / 1_000) }
-    : decision;
-}
-
-function toRetryAfterMs(waitUs: number): number | null {
-  return waitUs === Number.POSITIVE_INFINITY ? null : Math.ceil(waitUs / 1_000);
-}
-
-/** Like createDecision(). If the request would fit once `held` units have come back, its wait is a short hint. */
-export function createHinted(
-  policy: Policy,
-  key: string,
-  state: State,
-  verdict: KeyWaits,
-  held: number,
-): Decision {
-  if (held === 0 || verdict.wait <= HELD_RETRY_US)
-    return createDecision(policy, key, state, verdict);
-  let wait = Math.max(HELD_RETRY_US, verdict.blockedUs ?? 0);
-  let isShortened = false;
-  const waits = mapLimits(policy.limits, state, (limit, limitState) => {
-    const exact = verdict.waits?.[limitState.index] ?? waitFor(limit, limitState, verdict.cost);
-    if (limit.soft || exact <= HELD_RETRY_US) return exact;
-    const spent = Math.max(consumed(limit, limitState) - held, 0);
-    const fits = takesBack(limit) && Number.isFinite(exact) && spent + verdict.cost <= limit.limit;
-    if (fits) isShortened = true;
-    else wait = Math.max(wait, exact);
-    return fits ? HELD_RETRY_US : exact;
-  });
-  const shortened = isShortened ? { ...verdict, wait, waits } : verdict;
-  const decision = createDecision(policy, key, state, shortened);
-  return shortened.wait > HELD_RETRY_US || decision.allowed
-    ? decision
-    : { ...decision, onlyHeld: true };
-}
-
-/**
- * Adds the numbers of every limit to the decision of a peek.
- */
-export function withLimits(decision: Decision, policy: Policy, keyState: State): Decision {
-  const limits = mapLimits(policy.limits, keyState, (limit, state): LimitStatus => {
-    const remaining = remainingOf(limit, state);
-    const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
-    return {
-      name: policy.limitNames[state.index]!,
-      limit: limit.limit,
-      remaining,
-      resetAfterMs,
-    };
-  });
-  return { ...decision, limits };
-}
-
-/** Returns a decision with these crossings in place of its own. */
+/** Returns a decision whose `crossed` has these thresholds. If there are none, the field is removed. */
 export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): Decision {
   if (crossed?.length) return { ...decision, crossed };
   if (decision.crossed === undefined) return decision;
+
   const { crossed: _, ...rest } = decision;
   return rest;
 }
@@ -257,6 +122,7 @@ export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): 
 /** Removes the fields that no caller may see. */
 export function withoutStoreFields(decision: StoreDecision): Decision {
   if (!decision.mayStartBlock && !decision.isBehind) return decision;
+
   const { mayStartBlock: _block, isBehind: _isBehind, ...rest } = decision;
   return rest;
 }
@@ -285,6 +151,7 @@ interface BlockTerms {
   readonly retryMs: number;
   /** Milliseconds until the block ends; Infinity for never. */
   readonly leftMs: number;
+  /** Whether the policy is in shadow mode, so that the request is allowed nevertheless. */
   readonly shadow?: boolean;
 }
 
@@ -322,28 +189,4 @@ const MAX_DENIAL_US = 10_000_000;
  */
 export function denialTtlUs(retryAfterMs: number | null): number {
   return retryAfterMs === null ? MAX_DENIAL_US : Math.min(1_000 * retryAfterMs, MAX_DENIAL_US);
-}
-
-/** Returns the index of the hard limit with the longest wait; the first one if several are equal; -1 if none has it. */
-function boundIndex({ limits }: Policy, keyState: State, { cost, wait, waits }: KeyWaits): number {
-  const limitWaits =
-    waits ?? mapLimits(limits, keyState, (limit, state) => waitFor(limit, state, cost));
-  return limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
-}
-
-function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {
-  return policy.limits.some((limit, index) => limit.soft && waits[index]! > 0);
-}
-
-/** Returns the longest wait for a turn, in milliseconds, of a request with `taken` units in the state. */
-function delayOf({ limits }: Policy, taken: number, keyState: State): number {
-  let longest = 0;
-  limits.forEach((limit, index) => {
-    if (limit.algorithm !== "leaky-bucket") return;
-    longest = Math.max(
-      longest,
-      delayLeakyBucket(limit, stateOfLimit(limits, keyState, index), taken),
-    );
-  });
-  return Math.ceil(longest / 1_000);
 }

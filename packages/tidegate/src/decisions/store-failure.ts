@@ -2,7 +2,8 @@
 
 import { freshState } from "../algorithms/state/key-state.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
-import { createDecision, type Decision } from "./decision.ts";
+import { createDecision } from "./create-decision.ts";
+import type { Decision } from "./decision.ts";
 
 /** Creates the decision of a policy that fails open, with the numbers of an unused key. */
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {

@@ -26,7 +26,6 @@ export {
   joinWords,
   MAX_UNITS,
   NAME_PATTERN,
-  nearest,
   optionError,
   unknownKey,
   unknownName,
@@ -52,6 +51,7 @@ export {
   parseRedisUrl,
   validateKeyPrefix,
 } from "../options/redis-url.ts";
+export { nearest } from "../options/spelling.ts";
 export { asTrustAnchors } from "../options/trust-anchors.ts";
 export {
   forwardedAddress,

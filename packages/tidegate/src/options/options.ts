@@ -3,6 +3,7 @@
 
 import type { FieldPath, FieldProblem, TidegateError } from "../errors.ts";
 import { describeProblem, type FieldName, invalid, pathOf, show } from "./problem.ts";
+import { nearest } from "./spelling.ts";
 
 /**
  * The largest capacity, limit or cost, in units. Larger numbers do not fit into an HTTP header field. Four times this
@@ -23,13 +24,13 @@ export function optionError(
   return invalid({ path: pathOf(field), expected, got: show(value), remark });
 }
 
-/** For values such as a rate of 0, which others use for "no requests" and for "no limit". */
+/** The remedy for a value such as a rate of 0. In some limiters that means "no requests", and in others "no limit". */
 export const NONE_OR_UNLIMITED =
   "to deny all requests, use a window with limit: 0; to allow all, an override with unlimited: true";
 
 /**
  * Returns `value` if it is an integer from 1 to `max`; otherwise throws INVALID_OPTION naming `field`.
- * @param reason for the maximum.
+ * @param reason explains the maximum in the message.
  */
 export function positiveInteger(
   field: FieldName,
@@ -56,6 +57,7 @@ export function validateNumber(field: FieldName, value: unknown, bounds: NumberB
   const { min, max, whole = false } = bounds;
   const isInRange = typeof value === "number" && value >= min && value <= max;
   if (isInRange && (!whole || Number.isInteger(value))) return value;
+
   const expected = `${whole ? "a whole number" : "a number"} from ${min} to ${max}`;
   throw optionError(field, expected, value);
 }
@@ -68,6 +70,7 @@ export function validateWord<T extends string>(
 ): T {
   const known = words.find((word) => word === value);
   if (known !== undefined) return known;
+
   const remedy = didYouMean(value, words);
   throw invalid({ path: pathOf(field), expected: joinWords(words), got: show(value), remedy });
 }
@@ -89,7 +92,7 @@ export function validateName(field: FieldName, value: unknown): string {
   throw optionError(field, NAME_EXPECTED, value);
 }
 
-/** Like validateName(), for the name of a policy. It is the last name of its own path. */
+/** Like validateName(), for the name of a policy. That is a key of `policies`, not a value, so the message differs. */
 export function validatePolicyName(name: string): void {
   if (typeof name === "string" && NAME_PATTERN.test(name)) return;
   const sentence = `the name of a policy must be ${NAME_EXPECTED}`;
@@ -101,7 +104,7 @@ export function joinWords(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
-/** Throws unless `port` is an object with the function `method`. */
+/** Throws unless `port`, an object that the application passes in, such as a limiter, has the function `method`. */
 export function validatePort(field: FieldName, port: unknown, method: string): void {
   if (isRecord(port) && typeof port[method] === "function") return;
   throw optionError(field, `an object with ${method}()`, port);
@@ -126,10 +129,13 @@ export function validateOptions(
   if (!isRecord(options)) {
     throw optionError(where, `an object with ${known.join(", ")}`, options);
   }
-  const key = Object.keys(options).find((name) => !names.includes(name));
-  if (key === undefined) return;
-  if (typeof where !== "string") throw invalid(unknownKey([...where, key], known));
-  throw invalid({ ...unknownKey([key], known), owner: where });
+
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+
+  const isFunctionName = typeof where === "string";
+  if (isFunctionName) throw invalid({ ...unknownKey([unknown], known), owner: where });
+  throw invalid(unknownKey([...where, unknown], known));
 }
 
 /** Returns the problem of a path whose last name is unknown. */
@@ -157,51 +163,12 @@ export function unknownName(
 /** Suggests the nearest valid name or, if none is near, lists them all. */
 function suggestName(name: string, known: readonly string[]): string {
   const meant = nearest(name, known);
-  return meant === undefined
-    ? `expected ${known.length > 1 ? "one of " : ""}${known.join(", ")}`
-    : `did you mean ${show(meant)}?`;
+  if (meant !== undefined) return `did you mean ${show(meant)}?`;
+  return `expected ${known.length > 1 ? "one of " : ""}${known.join(", ")}`;
 }
 
 /** Returns the remedy "did you mean …?" if the value looks like a misspelt candidate. */
 export function didYouMean(value: unknown, candidates: readonly string[]): string | undefined {
   const meant = typeof value === "string" ? nearest(value, candidates) : undefined;
   return meant && `did you mean ${meant}?`;
-}
-
-/** Returns the candidate with the fewest edits from `name`; undefined if all need more than `maxEdits`. */
-export function nearest(
-  name: string,
-  candidates: readonly string[],
-  maxEdits = Math.min(2, Math.ceil(name.length / 3)),
-): string | undefined {
-  let best: string | undefined;
-  let bestDistance = maxEdits + 1;
-  for (const candidate of candidates) {
-    // This also skips very long names.
-    if (Math.abs(candidate.length - name.length) >= bestDistance) continue;
-    const distance = editDistance(name.toLowerCase(), candidate.toLowerCase(), bestDistance - 1);
-    if (distance < bestDistance) {
-      best = candidate;
-      bestDistance = distance;
-    }
-  }
-  return best;
-}
-
-/**
- * Returns the number of edits from `a` to `b`: insertions, deletions, substitutions, and swaps of two neighbours. The
- * result is exact up to `max`.
- */
-function editDistance(a: string, b: string, max: number): number {
-  let same = 0;
-  while (same < a.length && a[same] === b[same]) same += 1;
-  const from = a.slice(same);
-  const to = b.slice(same);
-  if (from === "" || to === "") return from.length + to.length;
-  if (max <= 0) return 1;
-  const isSwapped = from[0] === to[1] && from[1] === to[0];
-  const skip = (some: number, others: number) => {
-    return 1 + editDistance(from.slice(some), to.slice(others), max - 1);
-  };
-  return Math.min(skip(1, 0), skip(0, 1), skip(1, 1), isSwapped ? skip(2, 2) : max + 1);
 }

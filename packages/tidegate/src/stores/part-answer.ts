@@ -9,12 +9,8 @@
 import { markOf } from "../algorithms/dispatch.ts";
 import type { Receipt } from "../algorithms/state/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state/state.ts";
-import {
-  createHinted,
-  type Source,
-  type StoreDecision,
-  withCrossed,
-} from "../decisions/decision.ts";
+import { createHinted } from "../decisions/create-decision.ts";
+import { type Source, type StoreDecision, withCrossed } from "../decisions/decision.ts";
 import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";

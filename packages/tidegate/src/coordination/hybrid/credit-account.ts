@@ -21,7 +21,8 @@
 import { raise } from "../../algorithms/dispatch.ts";
 import { freshState } from "../../algorithms/state/key-state.ts";
 import { mapLimits } from "../../algorithms/state/state.ts";
-import { createDecision, type Decision } from "../../decisions/decision.ts";
+import { createDecision } from "../../decisions/create-decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
 import { type CreditTerms, computeBaseCredit } from "./credit-terms.ts";

@@ -11,7 +11,8 @@ import {
   type State,
   stateOfLimit,
 } from "../../../algorithms/state/state.ts";
-import { createHinted, type Decision } from "../../../decisions/decision.ts";
+import { createHinted } from "../../../decisions/create-decision.ts";
+import type { Decision } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";
 import { storedPolicy } from "../../../stores/rows/limit-format.ts";

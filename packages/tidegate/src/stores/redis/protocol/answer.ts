@@ -2,7 +2,7 @@
 
 import { consumed } from "../../../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
-import { withLimits } from "../../../decisions/decision.ts";
+import { withLimits } from "../../../decisions/create-decision.ts";
 import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
 import type { Command, Outcome, Part } from "../../../ports/store.ts";

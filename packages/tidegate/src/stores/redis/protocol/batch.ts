@@ -4,12 +4,8 @@
 import { longestWait } from "../../../algorithms/decide.ts";
 import { isBucket } from "../../../algorithms/dispatch.ts";
 import { createState } from "../../../algorithms/state/state.ts";
-import {
-  createHinted,
-  type Decision,
-  withCrossed,
-  withLimits,
-} from "../../../decisions/decision.ts";
+import { createHinted, withLimits } from "../../../decisions/create-decision.ts";
+import { type Decision, withCrossed } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { partsOf, withoutUnit } from "../../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../../ports/store.ts";

@@ -1,0 +1,189 @@
+// Turns the state of a key into a Decision. A policy may have several limits, but all numbers of a decision describe
+// one of them, the *binding* limit: for a denial the one with the longest wait, otherwise the one with the fewest units
+// left. Every check passes through createDecision(), so that function uses plain loops and positional arguments.
+
+import {
+  consumed,
+  nextUnitAfterUs,
+  remainingOf,
+  resetAfterUs,
+  waitFor,
+} from "../algorithms/dispatch.ts";
+import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
+import { HELD_RETRY_US, takesBack } from "../algorithms/state/holds.ts";
+import { mapLimits, type State, stateOfLimit } from "../algorithms/state/state.ts";
+import type { Policy } from "../policy/policy.ts";
+import { createBlocked, type Decision, type LimitStatus, type Source } from "./decision.ts";
+
+/** How the limits of a key decided a request. */
+export interface KeyWaits {
+  readonly cost: number;
+  /** Microseconds until the hard limits have room and the block has ended: 0 if allowed, Infinity for never. */
+  readonly wait: number;
+  /** Microseconds until the key's block ends. Default: 0. */
+  readonly blockedUs?: number | undefined;
+  /** Whether the state includes the cost. Default: false, as for a peek. */
+  readonly taken?: boolean;
+  /** By limit, the wait before anything was taken. Optional if all limits are plain. */
+  readonly waits?: ArrayLike<number> | undefined;
+  readonly source: Source;
+}
+
+/** Creates the decision from the key's state after the request was decided. */
+export function createDecision(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+): Decision {
+  const { limits, nearRemaining } = policy;
+  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
+  const fits = wait === 0;
+
+  // Find the limit with the fewest units left.
+  let binding = 0;
+  let remaining = Number.POSITIVE_INFINITY;
+  let nearLimit = blockedUs > 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
+    if (left <= nearRemaining[index]!) nearLimit = true;
+    if (left < remaining) {
+      remaining = left;
+      binding = index;
+    }
+  }
+
+  // A denial describes its cause instead, which may be another limit, or the block.
+  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
+    const denying = findDenyingLimit(policy, state, verdict);
+    if (denying === undefined && blockedUs > 0) return describeBlock(policy, key, verdict);
+    binding = denying ?? 0;
+    remaining = remainingOf(limits[binding]!, stateOfLimit(limits, state, binding));
+  }
+
+  const limit = limits[binding]!;
+  const limitState = stateOfLimit(limits, state, binding);
+  const allowed = fits || policy.shadow;
+  const isDelayed = policy.delays && fits && !policy.shadow;
+  const decision = {
+    allowed,
+    policy: policy.name,
+    key,
+    limitName: policy.limitNames[binding]!,
+    limit: limit.limit,
+    remaining,
+    retryAfterMs: allowed ? 0 : toRetryAfterMs(wait),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, limitState) / 1_000),
+    delayMs: isDelayed ? longestDelayMs(policy, taken ? cost : 0, state) : 0,
+    soft: waits !== undefined && fits && exceedsSoftLimit(policy, waits),
+    nearLimit,
+    shadow: wait > 0 && policy.shadow,
+    source,
+  };
+  if (remaining > 0 || wait > 0) return decision;
+
+  // The request fits, but leaves nothing for the next one.
+  return withNextUnit(decision, nextUnitAfterUs(limit, limitState));
+}
+
+/**
+ * Like createDecision(), for a key with `held` units in open reservations. Those may come back at any moment. If the
+ * request would fit then, the exact wait (say, until midnight) would mislead, so the denial gets a short one as a hint.
+ */
+export function createHinted(
+  policy: Policy,
+  key: string,
+  state: State,
+  verdict: KeyWaits,
+  held: number,
+): Decision {
+  if (held === 0 || verdict.wait <= HELD_RETRY_US) {
+    return createDecision(policy, key, state, verdict);
+  }
+
+  const hinted = shortenWaits(policy, state, verdict, held);
+  const decision = createDecision(policy, key, state, hinted);
+  const lacksOnlyHeld = hinted.wait <= HELD_RETRY_US && !decision.allowed;
+  return lacksOnlyHeld ? { ...decision, onlyHeld: true } : decision;
+}
+
+/** Replaces the wait of each hard limit that would have room once the held units are back. */
+function shortenWaits(policy: Policy, state: State, verdict: KeyWaits, held: number): KeyWaits {
+  const { cost, blockedUs = 0 } = verdict;
+  let longestUs = Math.max(HELD_RETRY_US, blockedUs);
+  let isShortened = false;
+
+  const waits = mapLimits(policy.limits, state, (limit, limitState) => {
+    const exactUs = verdict.waits?.[limitState.index] ?? waitFor(limit, limitState, cost);
+    if (limit.soft || exactUs <= HELD_RETRY_US) return exactUs;
+
+    const spent = Math.max(consumed(limit, limitState) - held, 0);
+    const wouldFit = takesBack(limit) && Number.isFinite(exactUs) && spent + cost <= limit.limit;
+    if (wouldFit) {
+      isShortened = true;
+      return HELD_RETRY_US;
+    }
+    longestUs = Math.max(longestUs, exactUs);
+    return exactUs;
+  });
+  return isShortened ? { ...verdict, wait: longestUs, waits } : verdict;
+}
+
+/** Adds the numbers of every limit to the decision of a peek. */
+export function withLimits(decision: Decision, policy: Policy, keyState: State): Decision {
+  const limits = mapLimits(policy.limits, keyState, (limit, state): LimitStatus => {
+    return {
+      name: policy.limitNames[state.index]!,
+      limit: limit.limit,
+      remaining: remainingOf(limit, state),
+      resetAfterMs: Math.ceil(resetAfterUs(limit, state) / 1_000),
+    };
+  });
+  return { ...decision, limits };
+}
+
+/** Adds the time of the next unit to a decision, if there is one. */
+export function withNextUnit(decision: Decision, afterUs: number): Decision {
+  const hasNextUnit = afterUs > 0 && Number.isFinite(afterUs);
+  return hasNextUnit ? { ...decision, nextUnitAfterMs: Math.ceil(afterUs / 1_000) } : decision;
+}
+
+/** Returns the index of the first hard limit whose wait is that of the denial; undefined if there is none. */
+function findDenyingLimit(
+  { limits }: Policy,
+  keyState: State,
+  { cost, wait, waits }: KeyWaits,
+): number | undefined {
+  const limitWaits =
+    waits ?? mapLimits(limits, keyState, (limit, state) => waitFor(limit, state, cost));
+  const found = limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
+  return found === -1 ? undefined : found;
+}
+
+function describeBlock(policy: Policy, key: string, verdict: KeyWaits): Decision {
+  const { wait, blockedUs = 0, source } = verdict;
+  const retryMs = Math.ceil(wait / 1_000);
+  const leftMs = Math.ceil(blockedUs / 1_000);
+  return { ...createBlocked(policy.name, key, { retryMs, leftMs, shadow: policy.shadow }), source };
+}
+
+function toRetryAfterMs(waitUs: number): number | null {
+  return waitUs === Number.POSITIVE_INFINITY ? null : Math.ceil(waitUs / 1_000);
+}
+
+function exceedsSoftLimit(policy: Policy, waits: ArrayLike<number>): boolean {
+  return policy.limits.some((limit, index) => limit.soft && waits[index]! > 0);
+}
+
+/** Returns how long a request must wait for its turn in the leaky buckets. The state has `takenUnits` of its own. */
+function longestDelayMs({ limits }: Policy, takenUnits: number, keyState: State): number {
+  let longestUs = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    if (limit.algorithm !== "leaky-bucket") continue;
+
+    const delayUs = delayLeakyBucket(limit, stateOfLimit(limits, keyState, index), takenUnits);
+    longestUs = Math.max(longestUs, delayUs);
+  }
+  return Math.ceil(longestUs / 1_000);
+}
