@@ -16,66 +16,98 @@ interface Range {
   readonly length: number;
 }
 
-/** "10.0/16", "10.0.0.0/255.0.0.0" and "10.0.0.0-10.0.0.255". */
+/** Notations of ranges that are not supported: "10.0/16", "10.0.0.0/255.0.0.0" and "10.0.0.0-10.0.0.255". */
 const OTHER_NOTATION = /^\d+(\.\d+){1,3}\/[\d.]+$|^\d+(\.\d+){3} ?- ?\d+(\.\d+){3}$/;
 
-/** A node of a binary tree: the range of all nodes below it. It has an entry or two branches, which saves memory. */
+/**
+ * A node of a binary radix tree. Its range contains those of all nodes below it. To save memory, a node exists only if
+ * it has an entry or two children.
+ */
 interface Node<Entry> extends Range {
   entry: Entry | undefined;
-  /** By the next bit. */
-  readonly below: [Node<Entry> | undefined, Node<Entry> | undefined];
+  /** By the first bit after the node's range. */
+  readonly children: [Node<Entry> | undefined, Node<Entry> | undefined];
 }
 
 export class AddressRanges<Entry> {
-  /** By the number of groups in an address. */
+  /** One tree for IPv4 and one for IPv6, by the number of groups in their addresses. */
   readonly #roots: (Node<Entry> | undefined)[] = [];
 
-  /** Sets the entry of a range; undefined deletes it. */
-  set(range: string, entry: Entry | undefined): void {
-    const parsed = parseRange(range)!;
-    const { address } = parsed;
-    /** Returns the node that takes the place of `old`. */
-    const visit = (old: Node<Entry> | undefined): Node<Entry> | undefined => {
-      const length = sharedBits(old ?? parsed, parsed);
-      const node: Node<Entry> =
-        old?.length === length
-          ? old
-          : { address, length, entry: undefined, below: [undefined, undefined] };
-      const { below } = node;
-      if (old && node !== old) below[bitOf(old.address, length)] = old;
-      const bit = bitOf(address, length);
-      if (length < parsed.length) below[bit] = visit(below[bit]);
-      else node.entry = entry;
-      return node.entry !== undefined || (below[0] && below[1]) ? node : (below[0] ?? below[1]);
-    };
-    this.#roots[address.length] = visit(this.#roots[address.length]);
+  /** Sets the entry of a range, which must be valid. Undefined deletes the entry. */
+  set(text: string, entry: Entry | undefined): void {
+    const range = parseRange(text)!;
+    const groups = range.address.length;
+    this.#roots[groups] = setEntry(this.#roots[groups], range, entry);
   }
 
   /** Returns the entry of the smallest range, among those that `accepts` returns true for. */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    const range = this.#roots.length === 0 ? undefined : parseRange(key);
+    if (this.#roots.length === 0) return undefined;
+    const range = parseRange(key);
     if (range === undefined) return undefined;
+
+    // Descend as long as the node contains the key. Each step leads to a smaller range, so the last match wins.
     let found: Entry | undefined;
     let node = this.#roots[range.address.length];
     while (node !== undefined && sharedBits(node, range) === node.length) {
       const { entry } = node;
       if (entry !== undefined && (accepts === undefined || accepts(entry))) found = entry;
-      node = node.below[bitOf(range.address, node.length)];
+      node = node.children[bitOf(range.address, node.length)];
     }
     return found;
   }
 }
 
+/** Sets or deletes an entry in the subtree of `root`. Returns the new root of that subtree. */
+function setEntry<Entry>(
+  root: Node<Entry> | undefined,
+  range: Range,
+  entry: Entry | undefined,
+): Node<Entry> | undefined {
+  const node = widenToContain(root, range);
+
+  if (node.length < range.length) {
+    const bit = bitOf(range.address, node.length);
+    node.children[bit] = setEntry(node.children[bit], range, entry);
+  } else {
+    node.entry = entry;
+  }
+
+  const [left, right] = node.children;
+  const isNeeded = node.entry !== undefined || (left !== undefined && right !== undefined);
+  return isNeeded ? node : (left ?? right);
+}
+
+/** Returns `node` if it contains the range. Otherwise returns a new node above it that contains both. */
+function widenToContain<Entry>(node: Node<Entry> | undefined, range: Range): Node<Entry> {
+  const length = sharedBits(node ?? range, range);
+  if (node?.length === length) return node;
+
+  const { address } = range;
+  const parent: Node<Entry> = {
+    address,
+    length,
+    entry: undefined,
+    children: [undefined, undefined],
+  };
+  if (node !== undefined) parent.children[bitOf(node.address, length)] = node;
+  return parent;
+}
+
+/** Returns a bit of an address, counted from the left. */
 function bitOf(address: IpAddress, index: number): 0 | 1 {
-  return address[index >> 4]! & (0x8000 >> (index & 15)) ? 1 : 0;
+  const group = address[index >> 4]!;
+  return group & (0x8000 >> (index & 15)) ? 1 : 0;
 }
 
 /** Returns the length of the smallest range that contains both. */
 function sharedBits(a: Range, b: Range): number {
+  // Two equal IPv4 addresses also run to the last group of IPv6. The lengths then bound the result.
   let group = 0;
   while (group < 7 && a.address[group] === b.address[group]) group += 1;
-  const same = 16 * group + Math.clz32(a.address[group]! ^ b.address[group]!) - 16;
-  return Math.min(same, a.length, b.length);
+
+  const bitsInGroup = Math.clz32(a.address[group]! ^ b.address[group]!) - 16;
+  return Math.min(16 * group + bitsInGroup, a.length, b.length);
 }
 
 /** Parses "10.1.2.3" or "2001:db8::/32"; undefined for any other key. */
@@ -83,6 +115,7 @@ function parseRange(key: string): Range | undefined {
   const slash = key.indexOf("/");
   const address = parseAddress(slash === -1 ? key : key.slice(0, slash));
   if (address === undefined) return undefined;
+
   if (slash === -1) {
     const client = unwrapIpv4(address);
     return { address: client, length: client.length * 16 };
@@ -99,26 +132,32 @@ export function canonicalKey(key: string): string {
 
 /**
  * Returns whether the key of an override is an address or a range.
- * @throws TidegateError INVALID_OPTION with the right spelling, if it would match no client, or others than it seems.
+ * @throws TidegateError INVALID_OPTION with the right spelling, if it would match no client, or not the intended ones.
  */
 export function isAddressRange(field: FieldName, key: string): boolean {
   const range = parseRange(key);
-  const bits = range === undefined ? 0 : range.address.length * 16;
-  if (range === undefined ? OTHER_NOTATION.test(key) : range.length > bits) {
+  if (range === undefined && !OTHER_NOTATION.test(key)) return false;
+  if (range === undefined || range.length > 16 * range.address.length) {
     throw optionError(field, 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"', key);
   }
-  if (range === undefined) return false;
+
   const { address, length } = range;
   const first = keepPrefix(address, length);
   const last = keepPrefix(address, length, 0xffff);
-  if (unwrapIpv4(first) !== first && unwrapIpv4(last) !== last) {
+
+  const hasOnlyWrappedIpv4 = unwrapIpv4(first) !== first && unwrapIpv4(last) !== last;
+  if (hasOnlyWrappedIpv4) {
     const reason = "because clients in this IPv6 range are counted by their IPv4 address";
     throw optionError(field, `an IPv4 address or range such as "10.0.0.0/8", ${reason}`, key);
   }
-  if (first.some((group, index) => group !== address[index])) {
+
+  const hasBitsAfterPrefix = first.some((group, index) => group !== address[index]);
+  if (hasBitsAfterPrefix) {
     throw optionError(field, `"${formatAddress(first)}/${length}", the start of the range`, key);
   }
-  if (bits === 128 && !key.includes("/")) {
+
+  const isBareIpv6 = address.length === 8 && !key.includes("/");
+  if (isBareIpv6) {
     const network = `"${formatAddress(keepPrefix(address, 64))}/64", because IPv6 clients are counted by /64`;
     const single = `"${formatAddress(address)}/128" if your keys are single addresses`;
     throw optionError(field, `${network}, or ${single}`, key);

@@ -1,7 +1,7 @@
 // Turns the address of a client into its key. One subscriber usually has a whole IPv6 /64, so counting single addresses
 // would give an attacker 2^64 limits. IPv4 addresses are counted one by one.
 
-import { formatAddress, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
+import { formatAddress, isIpv4, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
 import { validateNumber } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 
@@ -16,7 +16,10 @@ export function validateIpv6Prefix(field: FieldName, value: unknown): number {
   return validateNumber(field, value, { min: 32, max: 128, whole: true });
 }
 
-/** An IPv4 address that is its own key. It needs no parsing and formatting. */
+/** How an IPv6 socket reports an IPv4 client. */
+const MAPPED_PREFIX = "::ffff:";
+
+/** An IPv4 address in its canonical form, which is its own key. */
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
 
 /**
@@ -26,22 +29,31 @@ const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1
  * Brackets, ports and zone ids are dropped.
  */
 export function addressKey(address: string, ipv6Prefix: number): string | undefined {
+  // For speed, the two usual forms are neither parsed nor formatted.
   if (IPV4.test(address)) return address;
-  if (address.startsWith("::ffff:") && IPV4.test(address.slice(7))) return address.slice(7);
+  if (address.startsWith(MAPPED_PREFIX)) {
+    const mapped = address.slice(MAPPED_PREFIX.length);
+    if (IPV4.test(mapped)) return mapped;
+  }
+
   const parsed = parseAddress(bareAddress(address));
   if (parsed === undefined) return undefined;
+
   const client = unwrapIpv4(parsed);
-  if (client.length === 2) return formatAddress(client);
-  const text = formatAddress(keepPrefix(client, ipv6Prefix));
-  return ipv6Prefix === 128 ? text : `${text}/${ipv6Prefix}`;
+  if (isIpv4(client)) return formatAddress(client);
+
+  const network = formatAddress(keepPrefix(client, ipv6Prefix));
+  return ipv6Prefix === 128 ? network : `${network}/${ipv6Prefix}`;
 }
+
+const IN_BRACKETS = /^\[([^\]]*)\](?::\d{1,5})?$/;
+const IPV4_WITH_PORT = /^(\d+\.\d+\.\d+\.\d+):\d{1,5}$/;
 
 /** Removes ports, brackets and zone ids: "192.0.2.1:80", "[2001:db8::1]:443", "fe80::1%eth0". */
 export function bareAddress(address: string): string {
   const text = address.trim();
-  const bracketed = /^\[([^\]]*)\](?::\d{1,5})?$/.exec(text);
-  const withPort = bracketed ?? /^(\d+\.\d+\.\d+\.\d+):\d{1,5}$/.exec(text);
-  const bare = withPort?.[1] ?? text;
-  const zone = bare.indexOf("%");
-  return zone === -1 ? bare : bare.slice(0, zone);
+  const host = IN_BRACKETS.exec(text)?.[1] ?? IPV4_WITH_PORT.exec(text)?.[1] ?? text;
+
+  const zoneStart = host.indexOf("%");
+  return zoneStart === -1 ? host : host.slice(0, zoneStart);
 }

@@ -31,12 +31,13 @@ const CALENDAR =
   "months and years have no fixed length; the algorithm calendar-window counts by the calendar";
 const TOO_SHORT = "1ms is the shortest";
 
-/** Unsupported units, with the reason. */
-const REJECTED = mapOfWords([
+/** Each with the reason for the error message. */
+const UNSUPPORTED_UNITS = mapOfWords([
   [CALENDAR, "mo mos mon mth mths month months quarter quarters y yr yrs year years"],
   [TOO_SHORT, "us µs μs usec microsecond microseconds ns nsec nanosecond nanoseconds"],
 ]);
 
+/** Turns rows of a value and its words, with spaces between them, into a map from each word to its value. */
 function mapOfWords<T>(rows: readonly (readonly [T, string])[]): ReadonlyMap<string, T> {
   return new Map(rows.flatMap(([value, words]) => words.split(" ").map((word) => [word, value])));
 }
@@ -63,6 +64,7 @@ export type DurationReading =
 export function parseDuration(field: FieldName, value: unknown): number {
   const reading = typeof value === "number" ? durationOf(value) : readDuration(value);
   if (reading.kind === "duration") return reading.milliseconds;
+
   if (reading.kind === "out-of-range") {
     throw optionError(field, `${EXPECTED}, from 1ms to 36500d in whole milliseconds`, value);
   }
@@ -93,6 +95,7 @@ export function isZeroDuration(value: unknown): boolean {
   return value.startsWith("0") && UNIT_MS.has(value.slice(1));
 }
 
+/** Returns the expected value for the message about a bare number. */
 export function suggestUnits(value: number): string {
   return `a duration with its unit, such as "${value}s" or "${value}ms"`;
 }
@@ -112,51 +115,70 @@ export function validateDuration(field: FieldName, value: unknown, bounds: Durat
   throw optionError(field, `a duration ${range}`, value);
 }
 
-function durationOf(milliseconds: number): DurationReading {
-  const right =
-    Number.isInteger(milliseconds) && milliseconds >= 1 && milliseconds <= MAX_DURATION_MS;
-  return right ? { kind: "duration", milliseconds } : { kind: "out-of-range" };
-}
-
-function unread(read: string, problem: string): DurationReading {
-  return { kind: "unread", read: read.trimEnd(), problem };
-}
-
 /** A power of ten with as many digits as a string can have decimals, so that decimals add up as exact integers. */
 const SCALE = 10n ** BigInt(MAX_TEXT_LENGTH);
-const PART = /(\d[\d.,_]*)\s*([a-zµμ]*)\s*/iy;
+/** A whole number with one short unit, such as "10s". */
+const USUAL_FORM = /^(\d{1,9})(ms|[smhd])$/;
+const ISO_8601 = /^[+-]?p[\dt]/i;
+/** One number with its unit, such as the "30m" of "1h30m". It is sticky, so it matches only at its `lastIndex`. */
+const TERM = /(\d[\d.,_]*)\s*([a-zµμ]*)\s*/iy;
 
 /** Parses the text of a duration. If it is invalid, the result contains the valid beginning. */
 export function readDuration(value: unknown): DurationReading {
   const text = typeof value === "string" ? value.trim() : "";
   if (text === "" || text.length > MAX_TEXT_LENGTH) return unread("", "");
-  // The usual form needs no BigInt: limits compile in 0.6 of the time.
-  const usual = /^(\d{1,9})(ms|[smhd])$/.exec(text);
+
+  // For speed, the usual form avoids BigInt. Limits then compile in 0.6 of the time.
+  const usual = USUAL_FORM.exec(text);
   if (usual !== null) return durationOf(Number(usual[1]) * UNIT_MS.get(usual[2]!)!);
-  if (/^[+-]?p[\dt]/i.test(text)) {
+
+  if (ISO_8601.test(text)) {
     return unread("", 'ISO 8601 is not supported: for "PT1H30M" write "1h30m"');
   }
+  return addUpTerms(text);
+}
+
+function addUpTerms(text: string): DurationReading {
   let scaledMs = 0n;
-  let unitMsBefore = Number.POSITIVE_INFINITY;
-  for (let at = 0; at < text.length; at = PART.lastIndex) {
+  let previousUnitMs = Number.POSITIVE_INFINITY;
+
+  for (let at = 0; at < text.length; at = TERM.lastIndex) {
     const before = text.slice(0, at);
-    PART.lastIndex = at;
-    const match = PART.exec(text);
-    if (match === null) return unread(before, at === 0 ? "" : `not ${show(text.slice(at))}`);
-    const [part, digits = "", unit = ""] = match;
+    const isFirst = at === 0;
+
+    TERM.lastIndex = at;
+    const match = TERM.exec(text);
+    if (match === null) return unread(before, isFirst ? "" : `not ${show(text.slice(at))}`);
+    const [term, digits = "", unit = ""] = match;
+
+    // In "1,500s", the comma may be a decimal mark or may group thousands.
     const number = digits.includes(",") ? undefined : readNumber(digits);
     if (number === undefined) return unread(before, problemOfNumber(digits));
-    if (unit === "") return unread(before, at === 0 ? "" : `${show(digits)} has no unit`);
+
+    if (unit === "") return unread(before, isFirst ? "" : `${show(digits)} has no unit`);
     const unitMs = unit === "M" ? undefined : UNIT_MS.get(unit.toLowerCase());
     if (unitMs === undefined) return unread(before + digits, problemOfUnit(unit));
-    if (unitMs >= unitMsBefore) {
+    if (unitMs >= previousUnitMs) {
       const problem = "units go from the largest to the smallest, each once";
-      return unread(before, `then ${show(part.trimEnd())}: ${problem}`);
+      return unread(before, `then ${show(term.trimEnd())}: ${problem}`);
     }
-    unitMsBefore = unitMs;
+
+    previousUnitMs = unitMs;
     scaledMs += (number.digits * BigInt(unitMs) * SCALE) / 10n ** BigInt(number.decimals);
   }
-  return scaledMs % SCALE === 0n ? durationOf(Number(scaledMs / SCALE)) : { kind: "out-of-range" };
+
+  const isWhole = scaledMs % SCALE === 0n;
+  return isWhole ? durationOf(Number(scaledMs / SCALE)) : { kind: "out-of-range" };
+}
+
+function durationOf(milliseconds: number): DurationReading {
+  const isValid =
+    Number.isInteger(milliseconds) && milliseconds >= 1 && milliseconds <= MAX_DURATION_MS;
+  return isValid ? { kind: "duration", milliseconds } : { kind: "out-of-range" };
+}
+
+function unread(read: string, problem: string): DurationReading {
+  return { kind: "unread", read: read.trimEnd(), problem };
 }
 
 function problemOfNumber(digits: string): string {
@@ -166,9 +188,10 @@ function problemOfNumber(digits: string): string {
 
 function problemOfUnit(unit: string): string {
   if (unit === "M") return '"M" may be minutes or months: write "m" for minutes';
-  return REJECTED.get(unit.toLowerCase()) ?? `${show(unit)} is not a unit`;
+  return UNSUPPORTED_UNITS.get(unit.toLowerCase()) ?? `${show(unit)} is not a unit`;
 }
 
+/** Plain digits, or thousands grouped by "_" or by ","; then optional decimals. */
 const NUMBER = /^(?:\d+|[1-9]\d{0,2}(?:_\d{3})+|[1-9]\d{0,2}(?:,\d{3})+)(?:\.\d+)?$/;
 
 /** An exact decimal number: digits / 10^decimals. */

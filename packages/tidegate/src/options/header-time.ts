@@ -8,16 +8,19 @@ export const FIRST_UNIX_MS = 1e12;
 /** A comma between the values of a repeated header. The comma after the weekday of a date is not one. */
 const SEPARATOR = /(?<!Mon|Tue|Wed|Thu|Fri|Sat|Sun|day),/;
 
-// Date.parse() accepts almost any string, and reads a date without a zone as local time.
+// A date must match one of these first, because Date.parse() accepts almost any string, and reads a date without a
+// zone as local time.
 const HTTP_DATE = /^[A-Z][a-z]+,? [\w -]{5,11} \d\d:\d\d:\d\d (GMT|\d{4})$/;
 const RFC_3339_DATE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/i;
 
 /** A duration as Go prints it. Unlike a duration in our options, it may be 0 or a fraction of a millisecond. */
 const GO_DURATION = /^(?=\d)(?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?(?:([\d.]+)ms)?$/;
 
-/** Returns the values of a header that may be repeated; the first 32 at most. */
+const MAX_VALUES = 32;
+
+/** Returns the values of a header that may be repeated. */
 export function splitHeader(text: string | null): string[] {
-  return text === null ? [] : text.split(SEPARATOR, 32).map((value) => value.trim());
+  return text === null ? [] : text.split(SEPARATOR, MAX_VALUES).map((value) => value.trim());
 }
 
 /** Reads "60" or "0.5". Returns NaN for anything else, also for a negative number. */
@@ -27,7 +30,7 @@ export function readDecimal(text: string): number {
 
 /** Rounds a wait up to whole milliseconds. A time in the past becomes 0, and NaN stays NaN. */
 export function roundWait(ms: number): number {
-  // 1_000 * 2.007 is a little above 2,007, and the error is larger for a Unix time.
+  // Subtract a microsecond against rounding errors: 1_000 * 2.007 is a little above 2,007, and must not become 2,008.
   return Math.max(Math.ceil(ms - 1e-3), 0);
 }
 
@@ -45,9 +48,11 @@ function millisecondsUntil(text: string, nowMs: number): number {
   if (number >= FIRST_UNIX_MS) return number - nowMs;
   if (number >= FIRST_UNIX_SECONDS) return 1_000 * number - nowMs;
   if (number >= 0) return 1_000 * number;
+
   // HTTP's oldest form of a date has no zone, and means GMT.
   if (HTTP_DATE.test(text)) return Date.parse(text.replace(/\d$/, "$& GMT")) - nowMs;
   if (RFC_3339_DATE.test(text)) return Date.parse(text) - nowMs;
+
   const match = GO_DURATION.exec(text);
   if (match === null) return Number.NaN;
   const [, hours = 0, minutes = 0, seconds = 0, ms = 0] = match;

@@ -4,7 +4,17 @@
 export type IpAddress = readonly number[];
 
 const DOT = 46;
+const ZERO = 48;
+const NINE = 57;
 const COLON = 58;
+const LOWER_A = 97;
+const LOWER_F = 102;
+/** Setting this bit turns an ASCII letter into lower case. */
+const LOWER_CASE_BIT = 32;
+
+export function isIpv4(address: IpAddress): boolean {
+  return address.length === 2;
+}
 
 /**
  * Parses an address in any notation of RFC 4291; undefined if it is invalid. A port or a zone id makes it invalid. It
@@ -14,75 +24,94 @@ const COLON = 58;
 export function parseAddress(text: string): IpAddress | undefined {
   const groups = [0, 0, 0, 0, 0, 0, 0, 0];
   let count = 0;
+  /** The number of groups before "::", which stands for groups of zeros; -1 if there was none yet. */
   let gap = -1;
   let at = 0;
+
   do {
+    // Read the separator. The first group needs none.
     if (gap === -1 && text.charCodeAt(at) === COLON && text.charCodeAt(at + 1) === COLON) {
       gap = count;
       at += 2;
       if (at === text.length) break;
-    } else if (count > 0 && text.charCodeAt(at++) !== COLON) {
-      return undefined;
+    } else if (count > 0) {
+      if (text.charCodeAt(at) !== COLON) return undefined;
+      at += 1;
     }
+
+    // Read the digits of a group.
     const start = at;
     let group = 0;
     for (let digit = hexDigit(text, at); digit !== -1; digit = hexDigit(text, at)) {
       group = group * 16 + digit;
       at += 1;
     }
+
+    // A dot shows that they were the start of an IPv4 address: the whole text, or the last two groups of IPv6.
     if (text.charCodeAt(at) === DOT) {
       const ipv4 = parseIpv4(text, start);
       if (start === 0 || ipv4 === undefined) return ipv4;
-      groups[count] = ipv4[0]!;
-      groups[count + 1] = ipv4[1]!;
+      groups[count] = ipv4[0];
+      groups[count + 1] = ipv4[1];
       count += 2;
       break;
     }
-    if (at === start || at > start + 4 || count === 8) return undefined;
+
+    const digits = at - start;
+    if (digits === 0 || digits > 4 || count === 8) return undefined;
     groups[count] = group;
     count += 1;
   } while (at < text.length);
+
   if (gap === -1) return count === 8 ? groups : undefined;
-  // The groups after "::" move to the end.
-  return count < 8
-    ? groups.copyWithin(gap + 8 - count, gap, count).fill(0, gap, gap + 8 - count)
-    : undefined;
+  if (count >= 8) return undefined;
+
+  // Move the groups after "::" to the end, and put zeros in their place.
+  const gapEnd = gap + 8 - count;
+  return groups.copyWithin(gapEnd, gap, count).fill(0, gap, gapEnd);
 }
 
 /** Returns the value of a hexadecimal digit; -1 for any other character, and at the end. */
 function hexDigit(text: string, at: number): number {
   const code = text.charCodeAt(at);
-  if (code >= 48 && code <= 57) return code - 48;
-  const letter = (code | 32) - 87;
-  return letter >= 10 && letter <= 15 ? letter : -1;
+  if (code >= ZERO && code <= NINE) return code - ZERO;
+
+  const letter = code | LOWER_CASE_BIT;
+  return letter >= LOWER_A && letter <= LOWER_F ? letter - LOWER_A + 10 : -1;
 }
 
 /** Parses the text from `start` on. Numbers have no leading zeros, because some programs read those as octal. */
-function parseIpv4(text: string, start: number): IpAddress | undefined {
+function parseIpv4(text: string, start: number): readonly [number, number] | undefined {
   const octets = [0, 0, 0, 0];
   let index = 0;
   let digits = 0;
+
   for (let at = start; at < text.length; at += 1) {
-    const digit = text.charCodeAt(at) - 48;
-    if (digit === -2 && digits > 0 && index < 3) {
+    const code = text.charCodeAt(at);
+    if (code === DOT && digits > 0 && index < 3) {
       index += 1;
       digits = 0;
       continue;
     }
-    const octet = octets[index]! * 10 + digit;
-    if (digit < 0 || digit > 9 || octet > 255 || (digits > 0 && octet < 10)) return undefined;
+    if (code < ZERO || code > NINE) return undefined;
+
+    const octet = octets[index]! * 10 + (code - ZERO);
+    const hasLeadingZero = digits > 0 && octet < 10;
+    if (octet > 255 || hasLeadingZero) return undefined;
     octets[index] = octet;
     digits += 1;
   }
+
   if (index !== 3 || digits === 0) return undefined;
   return [octets[0]! * 256 + octets[1]!, octets[2]! * 256 + octets[3]!];
 }
 
 /** Formats an address; IPv6 as in RFC 5952, which is also the text of a host in a URL. */
 export function formatAddress(address: IpAddress): string {
-  if (address.length === 2) {
-    return address.map((group) => `${group >> 8}.${group & 255}`).join(".");
+  if (isIpv4(address)) {
+    return address.map((group) => `${highByte(group)}.${lowByte(group)}`).join(".");
   }
+
   const groups = address.map((group) => group.toString(16));
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
@@ -90,8 +119,9 @@ export function formatAddress(address: IpAddress): string {
 /** Keeps the first `length` bits, and sets the others to 0, or to 1 if `rest` is 0xffff. */
 export function keepPrefix(address: IpAddress, length: number, rest: 0 | 0xffff = 0): IpAddress {
   return address.map((group, index) => {
-    const others = 0xffff >> Math.min(16, Math.max(0, length - index * 16));
-    return (group & ~others) | (rest & others);
+    const keptBits = Math.min(16, Math.max(0, length - index * 16));
+    const restMask = 0xffff >> keptBits;
+    return (group & ~restMask) | (rest & restMask);
   });
 }
 
@@ -99,8 +129,9 @@ type Ipv6 = readonly [number, number, number, number, number, number, number, nu
 
 /** Returns the IPv4 address of the client if an IPv6 address contains it; or else the address itself. */
 export function unwrapIpv4(address: IpAddress): IpAddress {
-  if (address.length === 2) return address;
+  if (isIpv4(address)) return address;
   const [a, b, c, d, e, f, g, h] = address as Ipv6;
+
   // 6to4, 2002:c000:201::/48: a site with one IPv4 address has 65,536 networks of 64 bits.
   if (a === 0x2002) return [b, c];
   // Teredo, 2001::/32: all clients of a server share 64 bits. Their own address is at the end, inverted.
@@ -108,6 +139,7 @@ export function unwrapIpv4(address: IpAddress): IpAddress {
   if (a === 0x64 && b === 0xff9b && c === 1) return unwrapLocalNat64(address as Ipv6);
   // NAT64, 64:ff9b::192.0.2.1.
   if (a === 0x64 && b === 0xff9b && (c | d | e | f) === 0) return [g, h];
+
   if ((a | b | c | d) !== 0) return address;
   const isMapped = e === 0 && f === 0xffff; // ::ffff:192.0.2.1, an IPv4 client of an IPv6 socket
   const isTranslated = e === 0xffff && f === 0; // ::ffff:0:192.0.2.1, RFC 2765
@@ -120,8 +152,18 @@ export function unwrapIpv4(address: IpAddress): IpAddress {
  * address around an empty byte (RFC 6052). The zeros after it show the length.
  */
 function unwrapLocalNat64([, , , d, e, f, g, h]: Ipv6): IpAddress {
-  if (((f & 255) | g | h) === 0) return [d, ((e & 255) << 8) | (f >> 8)];
-  if ((g | h) === 0) return [((d & 255) << 8) | (e & 255), f];
-  if (((g & 255) | h) === 0) return [((e & 255) << 8) | (f >> 8), ((f & 255) << 8) | (g >> 8)];
+  const is48 = (lowByte(f) | g | h) === 0;
+  if (is48) return [d, toGroup(lowByte(e), highByte(f))];
+
+  const is56 = (g | h) === 0;
+  if (is56) return [toGroup(lowByte(d), lowByte(e)), f];
+
+  const is64 = (lowByte(g) | h) === 0;
+  if (is64) return [toGroup(lowByte(e), highByte(f)), toGroup(lowByte(f), highByte(g))];
+
   return [g, h];
 }
+
+const highByte = (group: number) => group >> 8;
+const lowByte = (group: number) => group & 255;
+const toGroup = (high: number, low: number) => (high << 8) | low;

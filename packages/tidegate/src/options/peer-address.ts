@@ -1,10 +1,14 @@
-// Addresses of peers, "host:port".
+// Parses and formats the addresses of gossip peers: "host:port".
 
 import { parseAddress } from "./ip-address.ts";
 
 const DEFAULT_PORT = 8083;
 
+/** Labels of up to 63 characters with dots between them, 253 characters in all, and not only digits and dots. */
 const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
+
+/** Captures a host in brackets, or a host without colons; and then the optional port. */
+const HOST_AND_PORT = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/;
 
 /** Whether a string is a DNS name. An IP address is none. */
 export function isHostName(text: string): boolean {
@@ -27,19 +31,25 @@ export function parsePeerAddress(text: string, defaultPort?: number): PeerAddres
   return address?.port === 0 ? undefined : address;
 }
 
-/** The same, for an address to listen on: port 0 is any free port. */
+/** Like parsePeerAddress(), for an address to listen on. It also accepts port 0, which means any free port. */
 export function parseListenAddress(
   text: string,
   defaultPort = DEFAULT_PORT,
 ): PeerAddress | undefined {
-  const match = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/.exec(text);
-  const host = match?.[1] ?? match?.[2] ?? (isIpv6(text) ? text : undefined);
+  const [, inBrackets, plainHost, portText] = HOST_AND_PORT.exec(text) ?? [];
+  // An IPv6 address without a port needs no brackets.
+  const host = inBrackets ?? plainHost ?? (isIpv6(text) ? text : undefined);
   if (host === undefined) return undefined;
-  const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
-  if (port > 65_535 || (match?.[1] !== undefined && !isIpv6(host))) return undefined;
-  return isHostName(host) || isIpv6(host) || parseAddress(host) !== undefined
-    ? { host, port }
-    : undefined;
+
+  const port = portText === undefined ? defaultPort : Number(portText);
+  if (port > 65_535) return undefined;
+
+  const isValidHost = inBrackets === undefined ? isHost(host) : isIpv6(host);
+  return isValidHost ? { host, port } : undefined;
+}
+
+function isHost(text: string): boolean {
+  return isHostName(text) || isIpv6(text) || parseAddress(text) !== undefined;
 }
 
 /** Accepts a zone id, as in "fe80::1%eth0". */

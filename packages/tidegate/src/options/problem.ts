@@ -1,5 +1,6 @@
-// Errors of options and requests are data, a FieldProblem. This file builds their messages, and moves them to other
-// paths.
+// An error about an option or a request carries its parts as data: a FieldProblem. This file builds the message from
+// those parts. So a caller that knows the option by another path, as a configuration file does, can get the same error
+// with that path.
 
 import {
   type ErrorCode,
@@ -9,6 +10,8 @@ import {
   TidegateError,
 } from "../errors.ts";
 import { redactUrl } from "./redact.ts";
+
+const MAX_SHOWN_LENGTH = 80;
 
 /** The name of an option or field, or its path. */
 export type FieldName = string | FieldPath;
@@ -21,17 +24,28 @@ export function pathOf(field: FieldName, ...inner: FieldPath): FieldPath {
 /** Returns the message of a problem: "capacity must be a positive integer, got -1". */
 export function describeProblem(problem: FieldProblem): string {
   const { got, remark, remedy } = problem;
-  const value = got === undefined ? "" : `, got ${got}`;
-  return `${describeHead(problem)}${value}${remark ? ` (${remark})` : ""}${remedy ? `; ${remedy}` : ""}`;
+  let message = describeFault(problem);
+  if (got !== undefined) message += `, got ${got}`;
+  if (remark) message += ` (${remark})`;
+  if (remedy) message += `; ${remedy}`;
+  return message;
 }
 
-function describeHead({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
+/** Returns the beginning of the message, which names the field and what is wrong with it. */
+function describeFault({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
   const names = path.map(redact);
   const field = formatPath(names);
+
   if (sentence !== undefined) return path.length > 1 ? `${field}: ${sentence}` : sentence;
-  if (unknown === undefined) return `${field || "the value"} ${wrong ?? `must be ${expected}`}`;
-  const location = formatPath(names.slice(0, -1)) || owner;
-  return `unknown ${unknown} ${show(path.at(-1))}${location ? ` of ${location}` : ""}`;
+
+  if (unknown !== undefined) {
+    const location = formatPath(names.slice(0, -1)) || owner;
+    const fault = `unknown ${unknown} ${show(path.at(-1))}`;
+    return location ? `${fault} of ${location}` : fault;
+  }
+
+  const fault = wrong ?? `must be ${expected}`;
+  return `${field || "the value"} ${fault}`;
 }
 
 /** Creates the error for a problem. */
@@ -49,6 +63,7 @@ export function withPath<Thrown>(
   move: FieldPath | ((path: FieldPath) => FieldPath),
 ): Thrown | TidegateError {
   if (!(error instanceof TidegateError) || error.problem === undefined) return error;
+
   const { problem, code, cause } = error;
   const path = typeof move === "function" ? move(problem.path) : move;
   return path === problem.path ? error : invalid({ ...problem, path }, code, cause);
@@ -73,6 +88,7 @@ export function show(value: unknown): string {
     try {
       return clip(JSON.stringify(value) ?? String(value));
     } catch {
+      // The object has a cycle or a bigint.
       return Object.prototype.toString.call(value);
     }
   }
@@ -80,10 +96,11 @@ export function show(value: unknown): string {
 }
 
 function redact<T>(value: T): T | string {
-  // "2001:db8::/32" is no URL.
-  return typeof value === "string" && /[^:]:\//.test(value) ? redactUrl(value) : value;
+  // A URL has ":/" after its scheme. The IP range "2001:db8::/32" has it too, but after another colon.
+  const isUrl = typeof value === "string" && /[^:]:\//.test(value);
+  return isUrl ? redactUrl(value) : value;
 }
 
 function clip(text: string): string {
-  return text.length > 80 ? `${text.slice(0, 77)}...` : text;
+  return text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH - 3)}...` : text;
 }

@@ -22,6 +22,13 @@ const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const IN_RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 
+/** Captures all of the number at the beginning, and the rest. */
+const AMOUNT_AND_REST = /^(\d[\d.,_]*)(?![\d.,_])\s*(.+)$/s;
+/** Captures an optional name before "/" or "per", and the period after it: "requests per second". */
+const NAME_AND_PERIOD = /^([a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(.*)$/is;
+/** Captures the unit of the period in an abbreviation such as "rps". */
+const ABBREVIATION = /^[a-z]p([smhd])$/i;
+
 /**
  * Parses a rate: whole units, "/" or "per", and a duration. A duration of one unit needs no number: "10/s", "100/15m",
  * "100/1h30m", "5 per minute", "5 per 10 minutes".
@@ -32,36 +39,41 @@ const IN_RANGE =
  * @throws TidegateError INVALID_OPTION naming `field` and, if a part of the text is valid, that part.
  */
 export function parseRate(field: FieldName, value: unknown): Rate {
-  const unread = (remark: string) => optionError(field, EXPECTED, value, remark);
+  const malformed = (remark: string) => optionError(field, EXPECTED, value, remark);
+
   const text = typeof value === "string" ? value.trim() : "";
-  const match =
-    text.length > MAX_TEXT_LENGTH ? null : /^(\d[\d.,_]*)(?![\d.,_])\s*(.+)$/s.exec(text);
-  if (match === null) throw unread("");
-  const [, amount = "", rest = ""] = match;
-  const number = readNumber(amount);
-  if (number === undefined) throw unread(problemOfAmount(amount));
-  const period = periodIn(rest);
+  const match = text.length > MAX_TEXT_LENGTH ? null : AMOUNT_AND_REST.exec(text);
+  if (match === null) throw malformed("");
+  const [, amountText = "", rest = ""] = match;
+
+  const amount = readNumber(amountText);
+  if (amount === undefined) throw malformed(problemOfAmount(amountText));
+
+  const period = findPeriod(rest);
+  const read = `read ${amountText}`;
   if (period === undefined) {
-    throw unread(`read ${amount}, but ${show(rest)} does not start with "/" or the word "per"`);
+    throw malformed(`${read}, but ${show(rest)} does not start with "/" or the word "per"`);
   }
-  const { text: per, named } = period;
-  if (per === "") throw unread(`read ${amount}, but no duration after ${show(rest)}`);
-  const reading = readDuration(/^[a-zµμ]+$/i.test(per) ? `1${per}` : per);
-  if (reading.kind === "out-of-range") throw optionError(field, IN_RANGE, value);
-  if (reading.kind === "unread") {
-    const why = reading.problem === "" ? "" : `: ${reading.problem}`;
-    throw unread(`read ${amount} per ${show(per)}, which is not a duration${why}`);
+  if (period.text === "") throw malformed(`${read}, but no duration after ${show(rest)}`);
+
+  const isBareUnit = /^[a-zµμ]+$/i.test(period.text);
+  const duration = readDuration(isBareUnit ? `1${period.text}` : period.text);
+  if (duration.kind === "out-of-range") throw optionError(field, IN_RANGE, value);
+  if (duration.kind === "unread") {
+    const why = duration.problem === "" ? "" : `: ${duration.problem}`;
+    throw malformed(`${read} per ${show(period.text)}, which is not a duration${why}`);
   }
-  const { milliseconds } = reading;
-  if (number.digits === 0n) throw unread(NONE_OR_UNLIMITED);
-  if (named || number.decimals > 0) {
-    const problem = named
-      ? "the amount must be a plain number"
-      : "the amount must be a whole number";
-    throw unread(`${problem}${suggestion(number, milliseconds)}`);
+
+  // The amount is judged last, because a suggestion needs the period.
+  const { milliseconds } = duration;
+  if (amount.digits === 0n) throw malformed(NONE_OR_UNLIMITED);
+  if (period.namesUnits || amount.decimals > 0) {
+    const expected = period.namesUnits ? "a plain number" : "a whole number";
+    throw malformed(`the amount must be ${expected}${suggestWholeRate(amount, milliseconds)}`);
   }
-  if (number.digits > MAX_UNITS) throw unread(`the amount must be at most ${MAX_UNITS}`);
-  return { units: Number(number.digits), periodUs: milliseconds * 1_000 };
+  if (amount.digits > MAX_UNITS) throw malformed(`the amount must be at most ${MAX_UNITS}`);
+
+  return { units: Number(amount.digits), periodUs: milliseconds * 1_000 };
 }
 
 function problemOfAmount(amount: string): string {
@@ -69,25 +81,24 @@ function problemOfAmount(amount: string): string {
   return `${show(amount)} is ${what}: thousands are written "1000", "1,000" or "1_000"`;
 }
 
-/**
- * Returns the period after the units, and whether the units have a name, as in "10 requests per second", "10r/s",
- * "10rps".
- */
-function periodIn(rest: string): { text: string; named: boolean } | undefined {
-  const match = /^([a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(.*)$/is.exec(rest);
-  if (match !== null) return { text: match[2]!, named: match[1] !== "" };
-  const short = /^[a-z]p([smhd])$/i.exec(rest);
-  return short === null ? undefined : { text: short[1]!.toLowerCase(), named: true };
+/** Finds the period in the text after the amount. `namesUnits` is true for "10 requests per second" and "10rps". */
+function findPeriod(rest: string): { text: string; namesUnits: boolean } | undefined {
+  const [, name, text] = NAME_AND_PERIOD.exec(rest) ?? [];
+  if (text !== undefined) return { text, namesUnits: name !== "" };
+
+  const unit = ABBREVIATION.exec(rest)?.[1];
+  return unit === undefined ? undefined : { text: unit.toLowerCase(), namesUnits: true };
 }
 
-/** Returns a hint with the same rate in whole units; "" if there is none. */
-function suggestion({ digits, decimals }: DecimalNumber, milliseconds: number): string {
+/** Returns a hint with the same rate in whole units, such as `: write "5/2s"` for 2.5/s; "" if there is none. */
+function suggestWholeRate({ digits, decimals }: DecimalNumber, milliseconds: number): string {
   const scale = 10n ** BigInt(decimals);
   const common = greatestCommonDivisor(digits, scale);
   const units = digits / common;
   const periodMs = (scale / common) * BigInt(milliseconds);
   if (units > MAX_UNITS || periodMs > MAX_DURATION_MS) return "";
-  // "10/s" instead of "10/1s".
+
+  // Write "10/s" instead of "10/1s".
   const period = formatPeriod(1_000 * Number(periodMs)).replace(/^1(?=\D)/, "");
   return `: write "${units}/${period}"`;
 }

@@ -1,27 +1,43 @@
 // Removes passwords from URLs, for error messages.
 
+/** A word with "://", or with a colon before an "@", as in "user:password@host". */
+const MAY_BE_URL = /^[^:]*:.*@|:\/\//;
+
+/** A single colon with the text after it, unless that is a port number or the "//" of the scheme. */
+const FALSE_PORT = /([^:[]):(?!\d{1,5}(?:[,/?#]|$)|\/\/)[^,/\][]+/g;
+
 /**
  * Returns a URL that is safe for messages and logs: `redis://***@host:6379/0`, without user, password and
  * parameters. It hides too much rather than too little, because the URL may be malformed.
  */
 export function redactUrl(url: string): string {
   const schemeEnd = url.indexOf(":") + 1;
-  const from = schemeEnd + /^\/*/.exec(url.slice(schemeEnd))![0].length;
-  const at = url.lastIndexOf("@");
-  // The "@" may be in the value of a parameter, such as a password.
-  const query = url.indexOf("?", from);
-  if (query >= 0 && url.lastIndexOf("=", at) > query) return `${url.slice(0, from)}***`;
-  const shown = at < 0 ? url : `${url.slice(0, Math.min(from, at))}***${url.slice(at)}`;
-  const parameters = shown.search(/[?#]/);
-  const bare = parameters < 0 ? shown : `${shown.slice(0, parameters + 1)}***`;
-  // "redis://:password" and "redis://host:password" lack the "@host". So text in place of a port is hidden unless it is
-  // a port number.
-  return at < 0 ? bare.replace(/([^:[]):(?!\d{1,5}(?:[,/?#]|$)|\/\/)[^,/\][]+/g, "$1:***") : bare;
+  const slashes = url.slice(schemeEnd).search(/[^/]|$/);
+  const userStart = schemeEnd + slashes;
+
+  const userEnd = url.lastIndexOf("@");
+  if (userEnd < 0) return hideFalsePorts(hideParameters(url));
+
+  // The "@" may be in the value of a parameter, such as a password. Then the text after it is secret too.
+  const queryStart = url.indexOf("?", userStart);
+  const mayBeInParameter = queryStart >= 0 && url.lastIndexOf("=", userEnd) > queryStart;
+  if (mayBeInParameter) return `${url.slice(0, userStart)}***`;
+
+  const scheme = url.slice(0, Math.min(userStart, userEnd));
+  return hideParameters(`${scheme}***${url.slice(userEnd)}`);
 }
 
 /** Redacts each word of a message that may be a URL. */
 export function redactText(text: string): string {
-  return text.replace(/[^\s"']+/g, (word) =>
-    /^[^:]*:.*@|:\/\//.test(word) ? redactUrl(word) : word,
-  );
+  return text.replace(/[^\s"']+/g, (word) => (MAY_BE_URL.test(word) ? redactUrl(word) : word));
+}
+
+function hideParameters(url: string): string {
+  const start = url.search(/[?#]/);
+  return start < 0 ? url : `${url.slice(0, start + 1)}***`;
+}
+
+/** If the "@host" was forgotten, as in "redis://user:password", the password stands in the place of a port. */
+function hideFalsePorts(url: string): string {
+  return url.replace(FALSE_PORT, "$1:***");
 }

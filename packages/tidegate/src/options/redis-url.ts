@@ -26,9 +26,20 @@ export interface RedisUrl {
   readonly sentinelPassword: string | undefined;
 }
 
+/**
+ * Splits a URL. The class URL cannot, because it accepts only one host.
+ *
+ *   redis s +cluster :// user:password @ host1,host2 /path ? query
+ */
 const SHAPE =
   /^(?:(?:redis|valkey)(s?)(?:\+(cluster|sentinel|unix))?|(unix)):\/\/(?:(.*)@)?([^/?#@]*)(\/[^?#]*)?(?:\?([^#]*))?$/;
+/** Captures a name or an IPv4 address, or an IPv6 address with its brackets; and then the optional port. */
+const HOST_AND_PORT = /^(\[[0-9a-fA-F:.]+\]|[^:[\]\s]+)(?::(\d{1,5}))?$/;
 const PARAMETER = /^(db|family|sentinelUsername|sentinelPassword)=(.*)$/;
+
+const REDIS_PORT = 6379;
+const SENTINEL_PORT = 26379;
+
 const EXPECTED =
   "a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, unix:///run/redis.sock, " +
   "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name";
@@ -39,59 +50,98 @@ const EXPECTED =
  * @throws TidegateError INVALID_OPTION, field "url"; the message never shows the password.
  */
 export function parseRedisUrl(url: string): RedisUrl {
-  const match = typeof url === "string" ? SHAPE.exec(url.trim()) : null;
-  if (match === null) throw urlError(EXPECTED, url);
-  const [, secure, topology = match[3], , user, hosts = "", path = "", query = ""] = match;
-  const kind = topology === "unix" ? "socket" : ((topology ?? "single") as RedisUrl["kind"]);
+  const pieces = splitUrl(url);
+  const { kind, tls, user, query } = pieces;
   const parameters = parseParameters(query, url);
-  const address = {
-    kind,
-    tls: secure === "s",
+
+  const login = {
     ...parseUser(user, url),
     family: parseFamily(parameters.get("family"), url),
     sentinelUsername: parameters.get("sentinelUsername"),
     sentinelPassword: parameters.get("sentinelPassword"),
   };
-  for (const part of Object.values(address))
-    rejectPlaceholder("url", part, "pass the real URL; for the service, move it to TIDEGATE_STORE");
+  for (const value of Object.values(login)) {
+    rejectPlaceholder(
+      "url",
+      value,
+      "pass the real URL; for the service, move it to TIDEGATE_STORE",
+    );
+  }
   if (kind !== "sentinel" && /(^|&)sentinel/.test(query)) {
     throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
   }
-  if (kind === "socket") {
-    if (hosts !== "" || path === "" || address.tls) {
-      throw urlError("unix:// and the path of a socket, such as unix:///run/redis.sock?db=0", url);
-    }
-    const database = parseDatabase([], parameters.get("db"), url);
-    return { ...address, nodes: [], path: decode(path, url), database, masterName: undefined };
+
+  const parseLocation = kind === "socket" ? parseSocket : parseServers;
+  return { kind, tls, ...login, ...parseLocation(pieces, parameters.get("db"), url) };
+}
+
+/** The pieces of a URL, still percent-encoded. */
+interface UrlPieces extends Pick<RedisUrl, "kind" | "tls"> {
+  readonly user: string | undefined;
+  readonly hosts: string;
+  readonly path: string;
+  readonly query: string;
+}
+
+type Location = Pick<RedisUrl, "nodes" | "path" | "database" | "masterName">;
+
+function splitUrl(url: string): UrlPieces {
+  const match = typeof url === "string" ? SHAPE.exec(url.trim()) : null;
+  if (match === null) throw urlError(EXPECTED, url);
+
+  const [, secure, schemeSuffix, unixScheme, user, hosts = "", path = "", query = ""] = match;
+  const topology = schemeSuffix ?? unixScheme ?? "single";
+  const kind = topology === "unix" ? "socket" : (topology as RedisUrl["kind"]);
+  return { kind, tls: secure === "s", user, hosts, path, query };
+}
+
+function parseSocket(
+  { hosts, path, tls }: UrlPieces,
+  db: string | undefined,
+  url: string,
+): Location {
+  if (hosts !== "" || path === "" || tls) {
+    throw urlError("unix:// and the path of a socket, such as unix:///run/redis.sock?db=0", url);
   }
-  const nodes = hosts.split(",").map((node) => parseNode(node, kind, url));
+  const database = parseDatabase([], db, url);
+  return { nodes: [], path: decode(path, url), database, masterName: undefined };
+}
+
+function parseServers(
+  { kind, hosts, path }: UrlPieces,
+  db: string | undefined,
+  url: string,
+): Location {
+  const defaultPort = kind === "sentinel" ? SENTINEL_PORT : REDIS_PORT;
+  const nodes = hosts.split(",").map((node) => parseNode(node, defaultPort, url));
   if (kind === "single" && nodes.length > 1) {
     throw urlError("one host, or redis+cluster:// for several", url);
   }
-  const parts = path.length > 1 ? path.slice(1).split("/") : [];
-  const masterName = kind === "sentinel" ? parts.shift() : undefined;
+
+  // The path is "/database", and for Sentinels "/master-name/database".
+  const segments = path.length > 1 ? path.slice(1).split("/") : [];
+  const masterName = kind === "sentinel" ? segments.shift() : undefined;
   if (kind === "sentinel" && !masterName) {
     throw urlError("redis+sentinel://hosts/master-name, with the name", url);
   }
-  const database = parseDatabase(parts, parameters.get("db"), url);
+
+  const database = parseDatabase(segments, db, url);
   if (kind === "cluster" && database !== 0) {
-    throw urlError(
-      "a Cluster URL without a database number, because a Cluster has one database",
-      url,
-    );
+    const expected = "a Cluster URL without a database number, because a Cluster has one database";
+    throw urlError(expected, url);
   }
-  return { ...address, nodes, path: undefined, database, masterName };
+  return { nodes, path: undefined, database, masterName };
 }
 
 function parseParameters(query: string, url: string): Map<string, string> {
   const parameters = new Map<string, string>();
   for (const part of query === "" ? [] : query.split("&")) {
-    const [, name, value] = PARAMETER.exec(part) ?? [];
+    const [, name, value = ""] = PARAMETER.exec(part) ?? [];
     if (name === undefined || parameters.has(name)) {
       const known = "db, family, sentinelUsername and sentinelPassword";
       throw urlError(`a URL with no parameters but ${known}, each once`, url);
     }
-    parameters.set(name, decode(value!, url));
+    parameters.set(name, decode(value, url));
   }
   return parameters;
 }
@@ -115,6 +165,7 @@ function parseFamily(text = "0", url: string): RedisUrl["family"] {
 
 function parseUser(text: string | undefined, url: string) {
   if (text === undefined || text === "") return { username: undefined, password: undefined };
+
   const colon = text.indexOf(":");
   const username = decode(colon < 0 ? text : text.slice(0, colon), url);
   const password = colon < 0 ? undefined : decode(text.slice(colon + 1), url);
@@ -129,11 +180,13 @@ function decode(text: string, url: string): string {
   }
 }
 
-function parseNode(text: string, kind: RedisUrl["kind"], url: string) {
-  const match = /^(\[[0-9a-fA-F:.]+\]|[^:[\]\s]+)(?::(\d{1,5}))?$/.exec(text);
-  const port = match?.[2] === undefined ? (kind === "sentinel" ? 26379 : 6379) : Number(match[2]);
-  if (match === null || port < 1 || port > 65_535) throw urlError(EXPECTED, url);
-  return { host: match[1]!.replace(/^\[|\]$/g, ""), port };
+function parseNode(text: string, defaultPort: number, url: string) {
+  const [, host, portText] = HOST_AND_PORT.exec(text) ?? [];
+  const port = portText === undefined ? defaultPort : Number(portText);
+  if (host === undefined || port < 1 || port > 65_535) throw urlError(EXPECTED, url);
+
+  const withoutBrackets = host.replace(/^\[|\]$/g, "");
+  return { host: withoutBrackets, port };
 }
 
 function urlError(expected: string, url: unknown): TidegateError {

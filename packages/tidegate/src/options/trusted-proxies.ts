@@ -9,13 +9,18 @@ import type { FieldName } from "./problem.ts";
 /** The number of proxies, or their IP addresses and ranges. @inline */
 export type TrustedProxies = number | readonly string[];
 
+const MAX_PROXIES = 16;
+
 /** @throws TidegateError INVALID_OPTION, field "trustProxy". */
 export function validateTrustProxy(value: TrustedProxies): TrustedProxies {
-  if (Array.isArray(value) && value.length > 0)
+  if (Array.isArray(value) && value.length > 0) {
     return value.map((range, index) => validateProxyRange(["trustProxy", index], range));
-  if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 16)
+  }
+  if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= MAX_PROXIES) {
     return value;
-  const expected = 'a whole number from 0 to 16, or a list of IP ranges such as ["10.0.0.0/8"]';
+  }
+
+  const expected = `a whole number from 0 to ${MAX_PROXIES}, or a list of IP ranges such as ["10.0.0.0/8"]`;
   throw optionError("trustProxy", expected, value);
 }
 
@@ -25,11 +30,18 @@ export function validateProxyRange(field: FieldName, value: unknown): string {
   throw optionError(field, 'an IP address or range such as "10.0.0.0/8"', value);
 }
 
-/** Returns the client's IP address from the X-Forwarded-For of a trusted peer. A number includes that peer. */
+/**
+ * Returns the client's IP address from the X-Forwarded-For of a trusted peer. A number of proxies includes that peer:
+ * with 2 and the header "forged,client,proxy", the result is "client". If the header is too short, or has only
+ * proxies, the result is its first entry.
+ */
 export function forwardedAddress(forwardedFor: string, proxies: TrustedProxies): string {
   const hops = forwardedFor.split(",");
-  if (typeof proxies === "number") return hops.at(-proxies) ?? hops[0]!;
-  return hops.findLast((hop) => !isProxy(hop, proxies)) ?? hops[0]!;
+  const client =
+    typeof proxies === "number"
+      ? hops.at(-proxies)
+      : hops.findLast((hop) => !isProxy(hop, proxies));
+  return client ?? hops[0]!;
 }
 
 /** Whether X-Forwarded-For lacks the client, so that a trusted proxy counts as the caller. */
@@ -46,8 +58,10 @@ export function proxyDeniedMessage(address: string): string {
   );
 }
 
+/** The parsed ranges of each list of proxies, because every request needs them. */
 const rangesByList = new WeakMap<readonly string[], AddressRanges<true>>();
 
+/** Whether an address, in the notation of a socket or a proxy, is in one of the ranges. */
 export function isProxy(address: string, proxies: readonly string[]): boolean {
   let ranges = rangesByList.get(proxies);
   if (ranges === undefined) {
@@ -55,10 +69,14 @@ export function isProxy(address: string, proxies: readonly string[]): boolean {
     for (const range of proxies) ranges.set(range, true);
     rangesByList.set(proxies, ranges);
   }
-  // Only a mapped address counts as IPv4. The user of a tunnel may choose the IPv4 address inside the other forms.
-  return ranges.find(asRange(bareAddress(address).replace(/^::ffff:(?=\d+\.)/i, ""))) ?? false;
+
+  // Of the IPv6 forms that contain an IPv4 address, only "::ffff:a.b.c.d" may match an IPv4 range. In the others, the
+  // user of a tunnel may choose that address.
+  const unmapped = bareAddress(address).replace(/^::ffff:(?=\d+\.)/i, "");
+  return ranges.find(asRange(unmapped)) ?? false;
 }
 
+/** Adds "/128" to a single IPv6 address. It is then taken as it is, and never as the IPv4 address inside it. */
 function asRange(text: string): string {
   return text.includes(":") && !text.includes("/") ? `${text}/128` : text;
 }
