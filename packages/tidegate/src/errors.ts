@@ -43,6 +43,7 @@ export interface FieldProblem {
   readonly remedy?: string | undefined;
 }
 
+/** Marks the errors of every copy of the library in a process. */
 const BRAND = Symbol.for("tidegate.error");
 
 /**
@@ -77,6 +78,8 @@ export class TidegateError extends Error {
     this.name = "TidegateError";
     this.code = code;
     this.transient = code === "STORE_UNAVAILABLE";
+
+    // A bare `field` is short for a problem whose sentence is the whole message.
     this.problem = field === undefined ? problem : { path: [field], sentence: message };
     this.field = this.problem && formatPath(this.problem.path);
     Object.defineProperty(this, BRAND, { value: true });
@@ -98,25 +101,56 @@ export function formatPath(path: FieldPath): string {
   const segments = path.map((name, index) => {
     if (typeof name === "number") return `[${name}]`;
     if (index === 0) return name;
-    return /^[\w.-]+$/.test(name) ? `.${name}` : `[${JSON.stringify(name.slice(0, 80))}]`;
+
+    const isPlainName = /^[\w.-]+$/.test(name);
+    return isPlainName ? `.${name}` : `[${JSON.stringify(name.slice(0, 80))}]`;
   });
   return segments.join("");
 }
 
+// The failures of stores. All have the code STORE_UNAVAILABLE.
+
 /**
- * The error of a call that is shed. A check that gets it is denied, whatever the policy's `onStoreFailure` is. Created
- * once, because a stack trace takes longer than a decision.
+ * The error of a call that is shed because of overload. A check that gets it is denied, whatever the policy's
+ * `onStoreFailure` is. It is created once, because a stack trace takes longer than a decision.
  */
 export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
   "overloaded: calls are arriving faster than they can be answered; try again in 1 s",
 );
 
-/** A store hands back a call that got no turn, as on a locked row. It has done nothing, so the call may queue again. */
+/** The store could not begin a call in time, as on a locked row. It has done nothing, so the call may queue again. */
 export const POSTPONED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
   "the store is busy; try again",
 );
+
+/** The message for a change that finds no room in the memory store, such as the block of a new key. */
+export const MEMORY_FULL = "memory is full of rate-limited keys; raise maxBytes";
+
+/** The store answered, but a key is damaged or stays locked. That is no outage for other keys, so no circuit opens. */
+export class KeyUnavailableError extends TidegateError {
+  constructor(message: string, cause?: unknown) {
+    super("STORE_UNAVAILABLE", message, { cause });
+  }
+}
+
+/** Creates the error of a store. `reason` is the message without the name of the store, for reasonOf(). */
+export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
+  const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
+  return Object.defineProperty(error, "reason", { value: reason });
+}
+
+/** Returns why a store has failed, for a sentence that already names the store. */
+export function reasonOf(error: unknown): string {
+  const reason = isUnavailable(error) ? (error as { reason?: string }).reason : undefined;
+  return reason || messageOf(error);
+}
+
+/** Whether the error means that the store did not answer. */
+export function isUnavailable(error: unknown): error is TidegateError {
+  return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";
+}
 
 /**
  * Whether an attempt to connect has timed out, also if Node then tried other addresses of the host in vain. The server
@@ -128,29 +162,6 @@ export function isConnectTimeout(error: unknown): boolean {
   return syscall === "connect" && code === "ETIMEDOUT";
 }
 
-/** Creates the error of a store. `reason` is the message without the name of the store, for `reasonOf`. */
-export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
-  const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
-  return Object.defineProperty(error, "reason", { value: reason });
-}
-
-/** The store answered, but a key is damaged or stays locked. That is no outage for other keys, so no circuit opens. */
-export class KeyUnavailableError extends TidegateError {
-  constructor(message: string, cause?: unknown) {
-    super("STORE_UNAVAILABLE", message, { cause });
-  }
-}
-
-/** Returns why a store has failed, for a sentence that already names the store. */
-export function reasonOf(error: unknown): string {
-  return (isUnavailable(error) && (error as { reason?: string }).reason) || messageOf(error);
-}
-
-/** Whether the error means that the store did not answer. */
-export function isUnavailable(error: unknown): error is TidegateError {
-  return error instanceof TidegateError && error.code === "STORE_UNAVAILABLE";
-}
-
 /**
  * Whether an error of Tidegate's own code is a programming error. It must reach the caller as it is: as an outage, it
  * would switch the limits off and blame the store. Node's errors for wrong input have a code.
@@ -158,5 +169,3 @@ export function isUnavailable(error: unknown): error is TidegateError {
 export function isBug(error: unknown): boolean {
   return (error instanceof TypeError || error instanceof ReferenceError) && !("code" in error);
 }
-
-export const MEMORY_FULL = "memory is full of rate-limited keys; raise maxBytes";

@@ -1,6 +1,8 @@
+// The sources of decisions as a list, for the metrics that count decisions by their source.
+
 import type { Source } from "./decision.ts";
 
-/** A number for each source of decisions, for counters. */
+/** The position of each source in SOURCES, and so in an array of counters. */
 export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   local: 0,
   store: 1,
@@ -11,4 +13,5 @@ export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   credit: 6,
   overload: 7,
 };
+
 export const SOURCES = Object.keys(SOURCE_INDEX) as Source[];

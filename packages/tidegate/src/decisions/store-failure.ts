@@ -24,13 +24,16 @@ export function createFailClosed(
   now: number,
   retryMs: number,
 ): Decision {
-  const { retryAfterMs, ...open } = createFailOpen(policy, key, cost, now);
+  const { retryAfterMs: openRetryMs, ...numbers } = createFailOpen(policy, key, cost, now);
   const allowed = cost === 0 || policy.shadow;
+  // If the cost is above the limit, it will not help that the store comes back.
+  const deniedRetryMs = openRetryMs === null ? null : retryMs;
+
   return {
-    ...open,
+    ...numbers,
     allowed,
     remaining: 0,
-    retryAfterMs: allowed ? 0 : retryAfterMs === null ? null : retryMs,
+    retryAfterMs: allowed ? 0 : deniedRetryMs,
     resetAfterMs: retryMs,
     nearLimit: true,
     shadow: cost > 0 && policy.shadow,

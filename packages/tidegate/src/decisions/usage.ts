@@ -47,31 +47,43 @@ export interface LimitUsage {
   readonly previous?: number;
 }
 
-/** Returns the usage of a key whose state has been advanced. `waits` are those of a peek at one unit. */
+/**
+ * Returns the usage of each limit of a key.
+ * @param peeked the key's state at the present time, and each limit's wait for one unit.
+ * @param holds the units of the key's open reservations.
+ */
 export function buildUsage(
   { limits, limitNames, unit }: Policy,
-  { state: key, waits }: { readonly state: State; readonly waits: readonly number[] },
+  peeked: { readonly state: State; readonly waits: readonly number[] },
   holds: readonly KeyHold[],
 ): LimitUsage[] {
-  return mapLimits(limits, key, (limit, state) => {
+  const { now } = peeked.state;
+
+  return mapLimits(limits, peeked.state, (limit, state) => {
+    const periodStart = startOf(limit, state);
+
+    // The state does not tell spent units from held ones. All units of a concurrency limit are held, as permits.
     const taken = consumed(limit, state);
-    const start = startOf(limit, state);
-    const onHold = takesBack(limit) ? Math.min(heldOf(holds, key.now, start), taken) : 0;
-    const used = isPermits(limit) ? 0 : taken - onHold;
-    const waitUs = waits[state.index]!;
+    const reserved = takesBack(limit) ? Math.min(heldOf(holds, now, periodStart), taken) : 0;
+    const held = isPermits(limit) ? taken : reserved;
+    const used = isPermits(limit) ? 0 : taken - reserved;
+
+    const waitUs = peeked.waits[state.index]!;
     const isUsedUp = used >= limit.limit && waitUs > 0 && Number.isFinite(waitUs);
-    const hasPeriod = start !== undefined && (taken > 0 || !startsOnRequest(limit));
+    // A window that starts with the first request has no period until then.
+    const hasPeriod = periodStart !== undefined && (taken > 0 || !startsOnRequest(limit));
+
     return {
       name: limitNames[state.index]!,
       ...(unit && { unit }),
       limit: limit.limit,
       used,
-      held: isPermits(limit) ? taken : onHold,
+      held,
       remaining: remainingOf(limit, state),
-      ...(isUsedUp && { availableAt: formatInstant(key.now + waitUs) }),
-      ...(used > 0 && { resetAt: formatInstant(key.now + resetAfterUs(limit, state)) }),
+      ...(isUsedUp && { availableAt: formatInstant(now + waitUs) }),
+      ...(used > 0 && { resetAt: formatInstant(now + resetAfterUs(limit, state)) }),
       ...(hasPeriod && {
-        periodStart: formatInstant(start),
+        periodStart: formatInstant(periodStart),
         periodEnd: formatInstant(windowEnd(limit, state)),
       }),
       ...(limit.keepsPrevious && { previous: previousTotalOf(state) }),

@@ -1,7 +1,10 @@
+// Small functions on lists and maps.
+
 /** Returns how many numbers of an ascending list are at most `max`. That is also the index of the first larger one. */
 export function countUpTo(sorted: readonly number[], max: number): number {
   let low = 0;
-  for (let high = sorted.length; low < high; ) {
+  let high = sorted.length;
+  while (low < high) {
     const middle = (low + high) >>> 1;
     if (sorted[middle]! <= max) low = middle + 1;
     else high = middle;
@@ -11,9 +14,14 @@ export function countUpTo(sorted: readonly number[], max: number): number {
 
 /** Sets an entry as the newest of a map. Beyond `max` entries, the oldest one is dropped. */
 export function setNewest<K, V>(map: Map<K, V>, key: K, value: V, max: number): void {
+  // A Map keeps the order of insertion, and only a deleted key gets a new position.
   map.delete(key);
   map.set(key, value);
-  if (map.size > max) map.delete(map.keys().next().value!);
+
+  if (map.size > max) {
+    const oldestKey = map.keys().next().value!;
+    map.delete(oldestKey);
+  }
 }
 
 /** Returns the value of a key in a map. If there is none, creates and stores it. */
@@ -24,6 +32,7 @@ export function getOrCreate<Key, Value>(
 ): Value {
   const known = values.get(key);
   if (known !== undefined) return known;
+
   const value = create(key);
   values.set(key, value);
   return value;

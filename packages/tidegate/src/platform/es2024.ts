@@ -6,6 +6,7 @@ export interface Resolvers<Value> {
   reject(reason?: unknown): void;
 }
 
+/** Like Promise.withResolvers(). */
 export function withResolvers<Value>(): Resolvers<Value> {
   let settle!: Omit<Resolvers<Value>, "promise">;
   const promise = new Promise<Value>((resolve, reject) => {
@@ -14,7 +15,11 @@ export function withResolvers<Value>(): Resolvers<Value> {
   return { promise, ...settle };
 }
 
-export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) => Key) {
+/** Like Map.groupBy(). */
+export function groupBy<Key, Item>(
+  items: Iterable<Item>,
+  keyOf: (item: Item) => Key,
+): Map<Key, Item[]> {
   const groups = new Map<Key, Item[]>();
   for (const item of items) {
     const key = keyOf(item);

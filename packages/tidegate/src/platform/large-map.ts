@@ -3,42 +3,53 @@
 
 import { fnv1a } from "./fnv1a.ts";
 
-/** Up to here, a lookup needs no hash of ours, and a copy takes at most an eighth of that time. */
-const FIRST_KEYS = 131_072;
+/** Up to this many keys, a lookup needs no hash of ours, and a copy takes about 20 ms at most. */
+const MAX_FIRST_KEYS = 131_072;
 const SHARDS = 256;
 
 /** It keeps the order of insertion only while it is small. No value may be undefined. */
 export class LargeMap<Value, Key extends string | number = string> {
   readonly #first = new Map<Key, Value>();
+  /** Empty until the first map is full. */
   readonly #shards: Map<Key, Value>[] = [];
-  #inShards = 0;
-  #round = this.entries();
+  #keysInShards = 0;
+  /** The position of nextInTurn(). */
+  #sweep = this.entries();
 
   get size(): number {
-    return this.#first.size + this.#inShards;
+    return this.#first.size + this.#keysInShards;
   }
 
   get(key: Key): Value | undefined {
+    if (this.#keysInShards === 0) return this.#first.get(key);
+
     // Look first where most keys are, because a miss takes as long as a hit.
-    if (this.#inShards > this.#first.size)
-      return this.#shardOf(key).get(key) ?? this.#first.get(key);
-    return this.#first.get(key) ?? (this.#inShards > 0 ? this.#shardOf(key).get(key) : undefined);
+    return this.#keysInShards > this.#first.size
+      ? (this.#shardOf(key).get(key) ?? this.#first.get(key))
+      : (this.#first.get(key) ?? this.#shardOf(key).get(key));
   }
 
   set(key: Key, value: Value): this {
-    const first = this.#first;
-    if ((this.#inShards === 0 && first.size < FIRST_KEYS) || first.has(key)) first.set(key, value);
-    else {
-      const shard = this.#shardOf(key);
-      const { size } = shard;
-      this.#inShards += shard.set(key, value).size - size;
+    // Once the shards have keys, the first map takes no new ones, even if it has room: a shard may have this key.
+    const firstTakesNewKeys = this.#keysInShards === 0 && this.#first.size < MAX_FIRST_KEYS;
+    if (firstTakesNewKeys || this.#first.has(key)) {
+      this.#first.set(key, value);
+      return this;
     }
+
+    const shard = this.#shardOf(key);
+    const sizeBefore = shard.size;
+    shard.set(key, value);
+    this.#keysInShards += shard.size - sizeBefore;
     return this;
   }
 
   delete(key: Key): void {
-    if (this.#first.delete(key) || this.#inShards === 0) return;
-    if (this.#shardOf(key).delete(key)) this.#inShards -= 1;
+    const wasInFirst = this.#first.delete(key);
+    if (wasInFirst || this.#keysInShards === 0) return;
+
+    const wasInShard = this.#shardOf(key).delete(key);
+    if (wasInShard) this.#keysInShards -= 1;
   }
 
   *entries(): Generator<[Key, Value], undefined> {
@@ -46,22 +57,25 @@ export class LargeMap<Value, Key extends string | number = string> {
     for (const shard of this.#shards) yield* shard;
   }
 
-  /** For a sweep: returns one entry after the other, and undefined between two rounds. */
-  nextInTurn(): [Key, Value] | undefined {
-    const { done, value } = this.#round.next();
-    if (done) this.#round = this.entries();
-    return value;
-  }
-
   *values(): Generator<Value> {
     yield* this.#first.values();
     for (const shard of this.#shards) yield* shard.values();
   }
 
+  /** For a gradual sweep: each call returns the next entry. After the last one: undefined, and it restarts. */
+  nextInTurn(): [Key, Value] | undefined {
+    const { done, value } = this.#sweep.next();
+    if (done) this.#sweep = this.entries();
+    return value;
+  }
+
   #shardOf(key: Key): Map<Key, Value> {
     while (this.#shards.length < SHARDS) this.#shards.push(new Map());
-    const place = (fnv1a(String(key), 0) >>> 0) / 2 ** 32;
-    // The first shard gets three times as many keys as the last, so that they do not all grow at the same moment.
-    return this.#shards[Math.floor((SHARDS * place * (1 + place)) / 2)]!;
+
+    // Shards of equal size would all be copied at the same moment. So the hash, from 0 to 1, is bent by a parabola: the
+    // first shard gets three times as many keys as the last.
+    const hash = (fnv1a(String(key), 0) >>> 0) / 2 ** 32;
+    const index = Math.floor((SHARDS * hash * (1 + hash)) / 2);
+    return this.#shards[index]!;
   }
 }

@@ -19,7 +19,8 @@ export const IS_NODE = isNode();
 function isNode(): boolean {
   const agent = globalThis.navigator?.userAgent;
   if (agent !== undefined && !agent.startsWith("Mozilla")) return agent.startsWith("Node.js");
-  // A DOM for tests replaces the navigator.
+
+  // Node 20 has no navigator, and a DOM for tests replaces it by that of a browser. So look at `process` instead.
   const isImitation = "Bun" in globalThis || "Deno" in globalThis;
   return !isImitation && Object.prototype.toString.call(globalThis.process) === "[object process]";
 }
