@@ -1,7 +1,10 @@
-// Series are plain numbers, which observable instruments read when the SDK collects. A synchronous instrument would
-// hash the labels at each check.
+// Connects Tidegate's metrics to an OpenTelemetry meter. A *series* is a metric with one set of labels. Each is a
+// plain number here, which an observable instrument reads when the SDK collects. A synchronous instrument would hash
+// the labels at each check.
 
-type Attributes = Record<string, string>;
+import { getOrCreate } from "../platform/collections.ts";
+
+type Labels = Record<string, string>;
 
 /** The part of OpenTelemetry's `Observable` that Tidegate uses. */
 export interface OpenTelemetryInstrument {
@@ -19,27 +22,43 @@ export interface OpenTelemetryMeter {
   createObservableGauge(name: string): OpenTelemetryInstrument;
 }
 
-/** Returns the series with these labels. It starts at 0. */
-export type SeriesOf = (name: string, labels: Attributes) => { value: number };
-
-/** The name has its suffix already, and there is no unit. So no exporter adds a suffix. */
-export function createInstrument(meter: OpenTelemetryMeter, name: string): OpenTelemetryInstrument {
-  const create = name.endsWith("_total") ? "createObservableCounter" : "createObservableGauge";
-  return meter[create](`rate_limiter_${name}`);
+export interface Series {
+  readonly labels: Labels;
+  value: number;
 }
 
+/** Returns the series of a metric with these labels. A new one starts at 0. */
+export type SeriesOf = (name: string, labels: Labels) => Series;
+
 export function createSeries(meter: OpenTelemetryMeter): SeriesOf {
-  const metrics = new Map<string, Map<string, { labels: Attributes; value: number }>>();
+  /** By the name of the metric, and then by the values of the labels. */
+  const metrics = new Map<string, Map<string, Series>>();
+
+  function addMetric(name: string): Map<string, Series> {
+    const metric = new Map<string, Series>();
+    createInstrument(meter, name).addCallback((observer) => {
+      for (const { value, labels } of metric.values()) observer.observe(value, labels);
+    });
+    return metric;
+  }
+
   return (name, labels) => {
-    const all = metrics.get(name) ?? new Map();
-    if (all.size === 0) {
-      metrics.set(name, all);
-      createInstrument(meter, name).addCallback((observer) => {
-        for (const series of all.values()) observer.observe(series.value, series.labels);
-      });
-    }
+    const metric = getOrCreate(metrics, name, addMetric);
     const id = Object.values(labels).join();
-    if (!all.has(id)) all.set(id, { labels, value: 0 });
-    return all.get(id);
+
+    let series = metric.get(id);
+    if (series === undefined) {
+      series = { labels, value: 0 };
+      metric.set(id, series);
+    }
+    return series;
   };
+}
+
+/** The name has its suffix already, and the instrument gets no unit. So no exporter adds a suffix of its own. */
+export function createInstrument(meter: OpenTelemetryMeter, name: string): OpenTelemetryInstrument {
+  const fullName = `rate_limiter_${name}`;
+  return name.endsWith("_total")
+    ? meter.createObservableCounter(fullName)
+    : meter.createObservableGauge(fullName);
 }

@@ -1,48 +1,82 @@
-// The series under one value of the label `policy`.
+// The metrics of one policy: all series that have its name as their label `policy`.
 
 import type { Decision, Source } from "../decisions/decision.ts";
 import { SOURCES } from "../decisions/sources.ts";
 import { listCounters } from "../ports/counters.ts";
 import { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";
-import type { SeriesOf } from "./instruments.ts";
+import type { Series, SeriesOf } from "./instruments.ts";
 
-/** All series start at 0 with the policy, because a rate in Prometheus misses the event that creates its counter. */
-export function createPolicySeries(seriesOf: SeriesOf, policy: string) {
-  const of = (name: string, labels = {}) => seriesOf(name, { policy, ...labels });
-  const hits = of("hits_total");
-  const soft = of("soft_limited_total");
-  const near = of("near_limit_total");
-  for (const [name] of listCounters()) of(`${name}_total`);
-  // OpenTelemetry has no observable histogram. These gauges are the series that Prometheus stores for one.
-  const buckets = REMAINING_BOUNDS.map((le) => of("token_bucket_size_bucket", { le: `${le}` }));
-  const lastBucket = of("token_bucket_size_bucket", { le: "+Inf" });
-  const count = of("token_bucket_size_count");
-  const sum = of("token_bucket_size_sum");
-  const sources = new Map(SOURCES.map((source) => [source, addSource(source)]));
+export interface PolicySeries {
+  /** Counts a decision. Each check passes here, so its series were looked up in advance. */
+  countDecision(decision: Decision): void;
+  /** Adds 1 to the counter with this name. */
+  increment(name: string): void;
+}
 
-  function addSource(source: Source) {
+/** Creates all series at once, with 0, because a rate in Prometheus misses the event that creates its counter. */
+export function createPolicySeries(seriesOf: SeriesOf, policy: string): PolicySeries {
+  const series = (name: string, labels = {}) => seriesOf(name, { policy, ...labels });
+
+  const denials = series("hits_total");
+  const soft = series("soft_limited_total");
+  const nearLimit = series("near_limit_total");
+  for (const [name] of listCounters()) series(`${name}_total`);
+  const observeRemaining = createRemainingHistogram(series);
+
+  const seriesOfSource = (source: Source) => {
+    const mode = DEGRADED_MODES[source];
     return {
-      allowed: of("request_total", { allowed: "true", source }),
-      denied: of("request_total", { allowed: "false", source }),
-      degraded: DEGRADED_MODES[source] && of("degraded_total", { mode: DEGRADED_MODES[source] }),
+      allowed: series("request_total", { allowed: "true", source }),
+      denied: series("request_total", { allowed: "false", source }),
+      degraded: mode === undefined ? undefined : series("degraded_total", { mode }),
     };
-  }
+  };
+  const bySource = new Map(SOURCES.map((source) => [source, seriesOfSource(source)]));
 
-  function decided(decision: Decision): void {
-    const { source, remaining } = decision;
-    // A newer service may send a source that its client does not have.
-    const requests = sources.get(source) ?? addSource(source);
-    (decision.allowed ? requests.allowed : requests.denied).value += 1;
-    if (requests.degraded) requests.degraded.value += 1;
-    if (!decision.allowed) hits.value += 1;
-    if (decision.soft) soft.value += 1;
-    if (decision.nearLimit) near.value += 1;
-    for (let at = buckets.length - 1; at >= 0 && remaining <= REMAINING_BOUNDS[at]!; at -= 1)
-      buckets[at]!.value += 1;
+  return {
+    countDecision(decision) {
+      // A newer service may send a source that its client does not have.
+      const requests = bySource.get(decision.source) ?? seriesOfSource(decision.source);
+      if (decision.allowed) {
+        requests.allowed.value += 1;
+      } else {
+        requests.denied.value += 1;
+        denials.value += 1;
+      }
+
+      if (requests.degraded) requests.degraded.value += 1;
+      if (decision.soft) soft.value += 1;
+      if (decision.nearLimit) nearLimit.value += 1;
+      observeRemaining(decision.remaining);
+    },
+    increment(name) {
+      series(name).value += 1;
+    },
+  };
+}
+
+/**
+ * Creates the histogram of the units that remain after a check. OpenTelemetry has no observable histogram, so it is
+ * made of the series that Prometheus stores for one.
+ */
+function createRemainingHistogram(
+  series: (name: string, labels?: Record<string, string>) => Series,
+): (remaining: number) => void {
+  const buckets = [...REMAINING_BOUNDS, Number.POSITIVE_INFINITY].map((bound) => {
+    const le = Number.isFinite(bound) ? `${bound}` : "+Inf";
+    return { bound, total: series("token_bucket_size_bucket", { le }) };
+  });
+  const count = series("token_bucket_size_count");
+  const sum = series("token_bucket_size_sum");
+  const largestFirst = buckets.toReversed();
+
+  return (remaining) => {
+    // The buckets are cumulative: each counts all values up to its bound.
+    for (const { bound, total } of largestFirst) {
+      if (remaining > bound) break;
+      total.value += 1;
+    }
     count.value += 1;
-    lastBucket.value += 1;
     sum.value += remaining;
-  }
-
-  return { of, decided };
+  };
 }

@@ -1,4 +1,5 @@
-// Answers that memory gives at once, and a server later.
+// A store in memory answers at once, and one on a server answers later. These types let one caller serve both, without
+// the cost of a promise for each check in memory.
 
 /** A minimal promise that `await` accepts. Call `then` once, in the same tick. */
 export interface Thenable<T> {
@@ -8,11 +9,11 @@ export interface Thenable<T> {
 /** A value, or the promise of it if a server must be asked. */
 export type Awaitable<Value> = Value | Thenable<Value>;
 
-/** Applies `next` at once if the value is there. */
+/** Applies `next` to a value: at once if it is there, and otherwise when it arrives. */
 export function andThen<Value extends object, Next>(
   value: Awaitable<Value>,
   next: (value: Value) => Next,
 ): Next | Promise<Next> {
-  // `instanceof Promise` takes a fifth of the time of a check in memory.
+  // Not `instanceof Promise`, which would take a fifth of the time of a check in memory.
   return "then" in value ? Promise.resolve(value).then(next) : next(value);
 }

@@ -26,14 +26,21 @@ export interface Gossip {
 /** The content of a `Store` handle. */
 export type AnyStore = LocalStore | SharedStore;
 
+/** @param options those of the function that made the store, for identityOf(). */
 export function wrapStore(protocol: AnyStore, options: object = {}): Store {
-  // A function, so that a log of the handle shows no password.
-  const identity = () =>
-    JSON.stringify(
-      Object.fromEntries(Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1))),
-      (key, value) => (key === "" || Object(value) !== value ? value : typeof value),
-    );
+  // The identity is a function, so that a log of the handle shows no password.
+  const identity = () => describeOptions(options);
   return { "~store": { version: PROTOCOL_VERSION, protocol, identity } };
+}
+
+/** Returns options as JSON, sorted by name. An object or a function among them appears only by its type. */
+function describeOptions(options: object): string {
+  const sorted = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1));
+  return JSON.stringify(Object.fromEntries(sorted), (key, value) => {
+    const isRoot = key === "";
+    const isPrimitive = Object(value) !== value;
+    return isRoot || isPrimitive ? value : typeof value;
+  });
 }
 
 /** Returns the same string for stores with the same options. It does not look into objects, such as a client. */
@@ -59,6 +66,7 @@ export function unwrapGossip(gossip: Gossip): GossipProtocol {
 function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
   const { version, protocol } = Object(handle)[`~${option}`] ?? {};
   if (version === PROTOCOL_VERSION) return protocol;
+
   if (version === undefined) throw optionError(option, expected, handle);
   throw invalid({
     path: [option],

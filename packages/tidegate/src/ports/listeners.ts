@@ -1,25 +1,32 @@
 import type { InternalTelemetry, Warning } from "./telemetry.ts";
 
-/** The telemetries of a store's users. */
+/**
+ * The telemetries to which a store reports its events. Several limiters may use one store, and may also share one
+ * telemetry, which must still get each event only once. So each telemetry has a reference count.
+ */
 export class Listeners {
-  /** Each telemetry once, even if limiters share it. */
+  /** Each telemetry once. The list is replaced, never changed, so a loop over it is safe. */
   all: readonly InternalTelemetry[] = [];
   readonly #users = new Map<InternalTelemetry, number>();
 
-  add(telemetry: InternalTelemetry | undefined, step = 1): void {
-    if (telemetry === undefined) return;
-    const users = (this.#users.get(telemetry) ?? 0) + step;
-    if (users > 0) this.#users.set(telemetry, users);
-    else this.#users.delete(telemetry);
-    this.all = [...this.#users.keys()];
+  add(telemetry: InternalTelemetry | undefined): void {
+    if (telemetry !== undefined) this.#changeUsers(telemetry, 1);
+  }
+
+  /** Removes a user of `telemetry`, and the telemetry with its last user. */
+  remove(telemetry: InternalTelemetry | undefined): void {
+    if (telemetry !== undefined) this.#changeUsers(telemetry, -1);
   }
 
   readonly warn = (warning: Warning): void => {
     for (const telemetry of this.all) telemetry.onWarning?.(warning);
   };
 
-  /** Removes a user of `telemetry`, and the telemetry with its last user. */
-  remove(telemetry: InternalTelemetry | undefined): void {
-    this.add(telemetry, -1);
+  #changeUsers(telemetry: InternalTelemetry, change: number): void {
+    const users = (this.#users.get(telemetry) ?? 0) + change;
+    if (users > 0) this.#users.set(telemetry, users);
+    else this.#users.delete(telemetry);
+
+    this.all = [...this.#users.keys()];
   }
 }

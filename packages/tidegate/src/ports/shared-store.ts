@@ -1,4 +1,5 @@
-// Stores that nodes share. A RemoteStore talks to the server, and shareStore() makes a SharedStore of it.
+// The interfaces of stores that several nodes share, such as Redis. A RemoteStore only talks to its server.
+// shareStore() makes a SharedStore of it, by adding timeouts, circuit breakers and the coordinations.
 
 import type { Policy } from "../policy/policy.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
@@ -24,16 +25,16 @@ export interface StoreConnection {
   readonly isServerless: boolean;
   /** Whether a limiter without calls stops its background calls, so that a database which scales to zero can sleep. */
   readonly restsWhenIdle: boolean;
-  /** Rises whenever the store answers, but makes a call wait for a lock or a batch. */
+  /** A counter that rises whenever the store makes a call wait for a lock or a batch. That shows it is still alive. */
   readonly busyAnswers: number;
-  /** Whether the store answers, but nodes take turns on its locks. A wait for a lock is no silence. */
+  /** Whether the store answers, but nodes take turns on its locks. A wait for a lock must not count as an outage. */
   readonly isContended?: boolean | undefined;
   /** The time that one call took while the connection opened. */
   readonly roundTripMs?: number | undefined;
   /**
-   * Returns a promise until the first connection is open or has failed, three seconds at most; also after a routine
-   * loss of the connection, or a pause of the process. Calls wait for it, and their timeout begins after it. Begins to
-   * connect if that has not happened yet.
+   * Returns a promise while a connection is being opened: at the start, after a routine loss of the connection, or
+   * after a pause of the process. It settles within three seconds. Calls wait for it, and their timeout begins after
+   * it. The first call of this method begins to connect.
    */
   connecting(): Promise<void> | undefined;
   /** @param node the name of a server; default: any. */
@@ -54,7 +55,7 @@ export interface RemoteStore extends Omit<StoreProtocol, "ping">, StoreConnectio
   announce(node: string, ttlMs: number, roster: string): Promise<RosterCounts>;
 }
 
-/** Each roster with the number of nodes that have it. */
+/** Each roster, which is a list of policy names, with the number of nodes that have announced it. */
 export type RosterCounts = readonly (readonly [roster: string, nodes: number])[];
 
 export function countRosters(rosters: readonly string[]): RosterCounts {

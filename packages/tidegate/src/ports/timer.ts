@@ -1,3 +1,5 @@
+// The interface of timers, so that tests can replace the real one, and ways to wait that build on it.
+
 import { withResolvers } from "../platform/es2024.ts";
 
 /** Runs work after a delay. Tests decide when a delay is over. */
@@ -6,7 +8,7 @@ export interface Timer {
   after(delayMs: number, work: () => void, options?: TimerOptions): () => void;
 }
 
-interface TimerOptions {
+export interface TimerOptions {
   /** Whether the timer keeps the process alive. */
   readonly ref: boolean;
 }
@@ -14,7 +16,7 @@ interface TimerOptions {
 /** For a timer that no caller waits for, such as that of a probe. It does not keep the process alive. */
 export const BACKGROUND = { ref: false };
 
-/** Waits for `work`, but for no longer than `ms`. The work goes on after that. */
+/** Settles like `work`, or resolves with undefined after `ms`. The work goes on after that. */
 export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Promise<unknown> {
   const timeout = withResolvers<void>();
   const cancel = timer.after(ms, timeout.resolve);
@@ -22,8 +24,9 @@ export function waitAtMost(ms: number, timer: Timer, work: Promise<unknown>): Pr
 }
 
 /**
- * A timeout passes in steps. A process that is busy for longer than a step can send and read before the next one, so
- * it does not take its own delay for one of the store.
+ * A timeout passes in this many steps, each with a timer of its own. If the process is busy for the whole timeout, a
+ * single timer would expire before a reply could be read, and the store would get the blame. With steps, the busy time
+ * uses up only one of them.
  */
 export const STEPS = 5;
 
@@ -35,9 +38,11 @@ export function afterSteps(
   options?: TimerOptions,
 ): () => void {
   let cancel: () => void;
-  const wait = (steps: number) => {
-    cancel = timer.after(delayMs / STEPS, steps > 1 ? () => wait(steps - 1) : work, options);
+  const wait = (stepsLeft: number) => {
+    const next = stepsLeft > 1 ? () => wait(stepsLeft - 1) : work;
+    cancel = timer.after(delayMs / STEPS, next, options);
   };
+
   wait(STEPS);
   return () => cancel();
 }

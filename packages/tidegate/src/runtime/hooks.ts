@@ -6,58 +6,71 @@ import { emitWarning } from "./warnings.ts";
 /** Shortest time between two warnings about a hook, which may fail for every request. */
 const QUIET_MS = 1_000;
 
+const guardedByHooks = new WeakMap<InternalTelemetry, InternalTelemetry>();
+
+/**
+ * Binds all hooks of a telemetry, and guards those that an application can set. The same telemetry always gets the same
+ * result, so that a store can see that two limiters share it, and reports each event only once.
+ */
+export function guardTelemetry(hooks: InternalTelemetry): InternalTelemetry {
+  const known = guardedByHooks.get(hooks);
+  if (known !== undefined) return known;
+
+  const warn = hooks.onWarning && guardOnWarning(hooks.onWarning.bind(hooks));
+  const entries = HOOKS.filter((name) => hooks[name]).map((name) => {
+    if (name === "onWarning") return [name, warn];
+    const hook: (...args: never[]) => void = hooks[name]!.bind(hooks);
+    return [name, PUBLIC_HOOKS.includes(name) ? guardHook(name, hook, warn) : hook];
+  });
+
+  const guarded: InternalTelemetry = Object.fromEntries(entries);
+  guardedByHooks.set(hooks, guarded);
+  return guarded;
+}
+
 /** Returns a hook that neither throws nor rejects. Its failures become warnings. */
 export function guardHook<Arguments extends unknown[]>(
   name: string,
   hook: (...args: Arguments) => unknown,
   warn: (warning: Warning) => void = emitWarning,
 ): (...args: Arguments) => void {
-  let warnedAt = Number.NEGATIVE_INFINITY;
+  let warnedAtMs = Number.NEGATIVE_INFINITY;
   const report = (error: unknown) => {
-    if (Math.abs(Date.now() - warnedAt) < QUIET_MS) return;
-    warnedAt = Date.now();
+    if (Math.abs(Date.now() - warnedAtMs) < QUIET_MS) return;
+    warnedAtMs = Date.now();
+
     const message = `The hook ${name} failed, and will not be retried for this event: ${describe(error)}`;
     warn({ code: "TIDEGATE_HOOK_FAILED", message });
   };
+
   return (...args) => {
     try {
       const result = hook(...args);
-      if (typeof result === "object") Promise.resolve(result).catch(report);
+      const mayBePromise = typeof result === "object";
+      if (mayBePromise) Promise.resolve(result).catch(report);
     } catch (error) {
       report(error);
     }
   };
 }
 
-/** Like guardHook(). A warning that the hook fails to take becomes a process warning. */
+/**
+ * Like guardHook(), for the hook that would itself receive the failure. If it fails, both the warning and the failure
+ * become process warnings.
+ */
 export function guardOnWarning(
   onWarning: (warning: Warning) => unknown,
 ): (warning: Warning) => void {
   return (warning) => {
-    const passOn = (failure: Warning) => {
+    const emitBoth = (failure: Warning) => {
       emitWarning(warning);
       emitWarning(failure);
     };
-    guardHook("onWarning", onWarning, passOn)(warning);
+    guardHook("onWarning", onWarning, emitBoth)(warning);
   };
 }
 
-const guarded = new WeakMap<InternalTelemetry, InternalTelemetry>();
-
-/** Guards and binds all hooks. The same hooks get the same result, by which a store reports each event to them once. */
-export function guardTelemetry(hooks: InternalTelemetry): InternalTelemetry {
-  const known = guarded.get(hooks);
-  if (known !== undefined) return known;
-  const warn = hooks.onWarning && guardOnWarning(hooks.onWarning.bind(hooks));
-  const entries = HOOKS.filter((name) => hooks[name]).map((name) => {
-    const hook: (...args: never[]) => void = hooks[name]!.bind(hooks);
-    if (name === "onWarning") return [name, warn];
-    return [name, PUBLIC_HOOKS.includes(name) ? guardHook(name, hook, warn) : hook];
-  });
-  guarded.set(hooks, Object.fromEntries(entries));
-  return guarded.get(hooks)!;
-}
-
+/** A hook may throw any value, even one that cannot be converted to a string. */
 function describe(error: unknown): string {
   try {
     return String(Object(error).stack ?? error);

@@ -3,21 +3,29 @@
 
 import { nodeModule } from "../platform/node-module.ts";
 
-/** Where the versions of Node keep a resource's stores. Under another name, the context of the import stays. */
-const STORE_SYMBOLS = ["kResourceStore", "kAsyncLocalStorageContext", "context_frame"];
+/**
+ * The symbols under which the versions of Node keep the context of an AsyncResource. If a later version uses another
+ * name, the scope below keeps the context in which this module was imported.
+ */
+const CONTEXT_SYMBOLS = ["kResourceStore", "kAsyncLocalStorageContext", "context_frame"];
 
-function createScope() {
-  const hooks = nodeModule("async_hooks");
-  const scope = hooks && new hooks.AsyncResource("Tidegate", { requireManualDestroy: true });
-  // Frameworks load a route's modules within its first request, and Node has no call that leaves all storages.
-  for (const symbol of Object.getOwnPropertySymbols(scope ?? {}))
-    if (STORE_SYMBOLS.includes(symbol.description!)) Reflect.deleteProperty(scope!, symbol);
-  return scope;
-}
-
-const scope = /* @__PURE__ */ createScope();
+const emptyScope = /* @__PURE__ */ createEmptyScope();
 
 /** Runs shared or background work without the caller's context. Code that awaits the result keeps its own. */
 export function outsideRequest<Result>(work: () => Result): Result {
-  return scope === undefined ? work() : scope.runInAsyncScope(work);
+  return emptyScope === undefined ? work() : emptyScope.runInAsyncScope(work);
+}
+
+/** Returns a scope that belongs to no request; undefined outside Node. */
+function createEmptyScope() {
+  const hooks = nodeModule("async_hooks");
+  if (hooks === undefined) return undefined;
+  const scope = new hooks.AsyncResource("Tidegate", { requireManualDestroy: true });
+
+  // The scope inherits the present context, and frameworks load a route's modules within its first request. Node has
+  // no call that leaves all storages, so delete the context from the scope.
+  for (const symbol of Object.getOwnPropertySymbols(scope)) {
+    if (CONTEXT_SYMBOLS.includes(symbol.description ?? "")) Reflect.deleteProperty(scope, symbol);
+  }
+  return scope;
 }

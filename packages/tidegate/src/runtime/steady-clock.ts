@@ -1,10 +1,11 @@
-// Checks the clock of an application, and adds the parts that it lacks.
+// Validates the clock of an application, and completes it. Besides the wall-clock time now(), a limiter needs
+// steady(), which does not jump if somebody sets the clock, and `steppedUs`, the sum of all such changes.
 
 import { optionError } from "../options/options.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
 
 /** Smaller differences between now() and steady() are jitter, not changes of the wall clock. */
-const STEP_US = 50_000;
+const MAX_JITTER_US = 50_000;
 
 /**
  * Throws if `clock` is set and now() does not return microseconds.
@@ -12,56 +13,60 @@ const STEP_US = 50_000;
  */
 export function validateClock(field: string, clock: Clock | undefined): void {
   if (clock === undefined) return;
+
   const expected = "a clock in whole microseconds, such as { now: () => 1_000 * Date.now() }";
   if (typeof clock?.now !== "function") throw optionError(field, expected, clock);
-  const now: unknown = clock.now();
+  const now = clock.now();
   if (!Number.isSafeInteger(now)) throw optionError(field, expected, now);
-  // A test may start its clock at any time, but hardly in the three weeks of 1970 that are today's milliseconds.
-  if (Math.abs((now as number) / Date.now() - 1) < 0.01) {
-    throw optionError(field, expected, now, "milliseconds");
-  }
-  if (now !== 0 && Math.abs((now as number) - Date.now() / 1_000) < 2)
-    throw optionError(field, expected, now, "seconds");
+
+  // A test may start its clock at any time. But it will hardly choose a number that is today's time in another unit.
+  const looksLikeMilliseconds = Math.abs(now / Date.now() - 1) < 0.01;
+  if (looksLikeMilliseconds) throw optionError(field, expected, now, "milliseconds");
+
+  const looksLikeSeconds = now !== 0 && Math.abs(now - Date.now() / 1_000) < 2;
+  if (looksLikeSeconds) throw optionError(field, expected, now, "seconds");
 }
 
-/**
- * Returns a clock with all parts. If `clock` has no steady(), all time that now() steps forward has passed, and each
- * step back is a change of the wall clock.
- */
+/** Returns a clock that has now(), steady() and `steppedUs`. */
 export function withSteady(clock: Clock): SteadyClock {
   if ("steppedUs" in clock) return clock as SteadyClock;
-  return clock.steady === undefined
-    ? withoutStepsBack(clock)
-    : withSteps(clock, clock.steady.bind(clock));
+  if (clock.steady === undefined) return deriveSteady(clock);
+  return deriveSteps(clock, clock.steady.bind(clock));
 }
 
-function withoutStepsBack(clock: Clock): SteadyClock {
-  let last = clock.now();
+/** For a clock with only now(). Each step forward is time that has passed, and each step back a change of the clock. */
+function deriveSteady(clock: Clock): SteadyClock {
+  let lastUs = clock.now();
   /** Sum of all steps back, below 0. */
   let backUs = 0;
+
   const steadyClock = {
     steppedUs: 0,
     steady: () => steadyClock.now() - backUs,
     now(): number {
       const now = clock.now();
-      if (now < last) backUs += now - last;
-      if (steadyClock.steppedUs - backUs > STEP_US) steadyClock.steppedUs = backUs;
-      last = now;
+      if (now < lastUs) backUs += now - lastUs;
+      if (steadyClock.steppedUs - backUs > MAX_JITTER_US) steadyClock.steppedUs = backUs;
+      lastUs = now;
       return now;
     },
   };
   return steadyClock;
 }
 
-function withSteps(clock: Clock, steady: () => number): SteadyClock {
-  const startUs = clock.now() - steady();
+/** For a clock with now() and steady(). If the distance between them changes, the wall clock was set. */
+function deriveSteps(clock: Clock, steady: () => number): SteadyClock {
+  const distanceAtStartUs = clock.now() - steady();
+
   const steadyClock = {
     steppedUs: 0,
     steady,
     now() {
       const now = clock.now();
-      const steppedUs = now - steady() - startUs;
-      if (Math.abs(steppedUs - steadyClock.steppedUs) > STEP_US) steadyClock.steppedUs = steppedUs;
+      const steppedUs = now - steady() - distanceAtStartUs;
+      if (Math.abs(steppedUs - steadyClock.steppedUs) > MAX_JITTER_US) {
+        steadyClock.steppedUs = steppedUs;
+      }
       return now;
     },
   };

@@ -4,38 +4,42 @@
 import { nodeModule } from "../platform/node-module.ts";
 import type { Random } from "../ports/random.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
-import type { Timer } from "../ports/timer.ts";
+import type { Timer, TimerOptions } from "../ports/timer.ts";
 import { outsideRequest } from "./outside-request.ts";
 
 /** The longest delay of setTimeout. It runs longer ones at once. */
-const LONGEST_MS = 2 ** 31 - 1;
+const MAX_DELAY_MS = 2 ** 31 - 1;
+/** Delays up to this are the timeouts of checks, which are set and cancelled all the time. */
+const SHORT_DELAY_MS = 1_000;
 
 /** The platform's timer. By default a pending timer keeps the process alive, so cancel it if it is not needed. */
 export const systemTimer: Timer = {
   after(delayMs, work, options) {
-    if (delayMs <= LONGEST_MS) {
-      const isBackground = options?.ref === false;
-      const timer = isBackground
-        ? outsideRequest(() => setTimeout(work, delayMs))
-        : setTimeout(work, delayMs);
-      if (isBackground) timer.unref?.();
-      return () => {
-        // Without unref(), Node drops its list of timers with this delay, and the next check must make a new one.
-        // With it, the empty list stays until the delay is over, so it is only for delays as short as a timeout.
-        if (delayMs <= 1_000) timer.unref?.();
-        clearTimeout(timer);
-      };
-    }
-    let cancel = systemTimer.after(
-      LONGEST_MS,
-      () => {
-        cancel = systemTimer.after(delayMs - LONGEST_MS, work, options);
-      },
-      options,
-    );
-    return () => cancel();
+    const fitsOneTimer = delayMs <= MAX_DELAY_MS;
+    if (!fitsOneTimer) return afterLongDelay(delayMs, work, options);
+
+    const isBackground = options?.ref === false;
+    const timer = isBackground
+      ? outsideRequest(() => setTimeout(work, delayMs))
+      : setTimeout(work, delayMs);
+    if (isBackground) timer.unref?.();
+
+    return () => {
+      // For speed: Node keeps a list of timers for each delay, and drops it with the last timer, so that the next check
+      // would have to make a new one. After unref(), the empty list stays until the delay is over.
+      if (delayMs <= SHORT_DELAY_MS) timer.unref?.();
+      clearTimeout(timer);
+    };
   },
 };
+
+function afterLongDelay(delayMs: number, work: () => void, options?: TimerOptions): () => void {
+  const waitForRest = () => {
+    cancel = systemTimer.after(delayMs - MAX_DELAY_MS, work, options);
+  };
+  let cancel = systemTimer.after(MAX_DELAY_MS, waitForRest, options);
+  return () => cancel();
+}
 
 const timers = nodeModule("timers") ?? globalThis;
 /** Browsers have no setImmediate(). */
@@ -46,12 +50,21 @@ const immediateAtLoad = findImmediate();
 export const systemScheduler: Scheduler = {
   afterTick(work) {
     const immediate = findImmediate();
-    if (immediate === immediateAtLoad) return void immediate(work);
-    // Either function may be a fake timer, which runs only if a test advances it.
-    let calls = 0;
-    const once = () => calls++ === 0 && work();
-    immediateAtLoad(once);
-    immediate(once);
+    if (immediate === immediateAtLoad) {
+      immediate(work);
+      return;
+    }
+
+    // A test has installed or removed fake timers since this module was loaded. So one of the two functions is a fake,
+    // which runs only if the test advances it. Use both, and let the first one do the work.
+    let isDone = false;
+    const runOnce = () => {
+      if (isDone) return;
+      isDone = true;
+      work();
+    };
+    immediateAtLoad(runOnce);
+    immediate(runOnce);
   },
 };
 
@@ -73,22 +86,28 @@ export function defaultMaxBytes(): number {
 
 /** Characters of an id, five random bits each. */
 const ID_LENGTH = 25;
-const pool = new Uint8Array(160 * ID_LENGTH);
-const codes: number[] = [];
-let used = pool.length;
+/** Random bytes for 160 ids, because each call for more is slow. */
+const randomBytes = new Uint8Array(160 * ID_LENGTH);
+let usedBytes = randomBytes.length;
+/** Reused for each id. */
+const charCodes: number[] = [];
+const CODE_OF_0 = 48;
+const CODE_OF_A = 97;
 
 /**
  * Creates a unique id of digits and letters: 125 random bits from the platform's cryptographic source. It takes half
  * the time of randomUUID(), which a page without TLS also lacks.
  */
 export function createSystemId(): string {
-  if (used === pool.length) {
-    crypto.getRandomValues(pool);
-    used = 0;
+  if (usedBytes === randomBytes.length) {
+    crypto.getRandomValues(randomBytes);
+    usedBytes = 0;
   }
+
   for (let index = 0; index < ID_LENGTH; index += 1) {
-    const digit = pool[used++]! & 31;
-    codes[index] = digit + (digit < 10 ? 48 : 87);
+    const digit = randomBytes[usedBytes + index]! & 0b11111;
+    charCodes[index] = digit < 10 ? CODE_OF_0 + digit : CODE_OF_A + digit - 10;
   }
-  return String.fromCharCode(...codes);
+  usedBytes += ID_LENGTH;
+  return String.fromCharCode(...charCodes);
 }

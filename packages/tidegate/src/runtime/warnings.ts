@@ -3,14 +3,14 @@
 
 import { IS_NODE } from "../platform/node-module.ts";
 import type { SteadyClock } from "../ports/clock.ts";
-import type { InternalTelemetry, Warning } from "../ports/telemetry.ts";
+import type { CircuitChange, InternalTelemetry, Warning } from "../ports/telemetry.ts";
 
 export type { Warning };
 
-/** Shortest time between two reports of an unavailable store, for a store that fails again and again. */
+/** Shortest time between two warnings of the same kind, because an outage or overload may come again and again. */
 const QUIET_US = 10_000_000;
-/** Far longer than the time between two probes. */
-const GONE_US = 60_000_000;
+/** An open circuit reports each failed probe. One that is silent for this long belongs to a closed limiter. */
+const ABANDONED_US = 60_000_000;
 
 const OVERLOADED: Warning = {
   code: "TIDEGATE_OVERLOADED",
@@ -21,11 +21,11 @@ const OVERLOADED: Warning = {
     "can take credit.",
 };
 
-const MESSAGES = {
+const STORE_MESSAGES = {
   back: "The shared store is available again: limits are enforced.",
   unavailable(node: string, reason: string | undefined): string {
     const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
-    // Redis rejects a wrong password at once.
+    // After a timeout, the password is not the cause, because Redis rejects a wrong one at once.
     const advice = reason?.startsWith("no answer within the timeout")
       ? "Check that the store is running, and that it is neither too busy nor too far away for the policy's timeout."
       : "Check that the store is running and that its URL, password and permissions are correct.";
@@ -36,9 +36,9 @@ const MESSAGES = {
   },
 };
 
-export type OutageMessages = typeof MESSAGES;
+export type OutageMessages = typeof STORE_MESSAGES;
 
-/** The same for a client of the service. */
+/** For a client of the Tidegate service, whose "store" is that service. */
 export const SERVICE_MESSAGES = {
   back: "The Tidegate service is available again.",
   unavailable: (node: string, reason: string | undefined) =>
@@ -67,11 +67,11 @@ export function logError(error: unknown): void {
   console.warn(error);
 }
 
-/** Completes the result of guardTelemetry(): outages and overload become warnings, unless they have a hook. */
+/** Completes the hooks of a limiter: outages and overload become warnings, unless they have a hook of their own. */
 export function withWarnings(
   hooks: InternalTelemetry,
   clock: SteadyClock,
-  messages = MESSAGES,
+  messages = STORE_MESSAGES,
 ): InternalTelemetry {
   return { ...createWarningTelemetry(clock, hooks.onWarning, messages), ...hooks };
 }
@@ -80,40 +80,78 @@ export function withWarnings(
 export function createWarningTelemetry(
   clock: SteadyClock,
   warn = emitWarning,
-  messages = MESSAGES,
+  messages = STORE_MESSAGES,
 ): InternalTelemetry {
-  /** Circuits that are not closed, by node and timeout: when each last opened. */
-  const open = new Map<string, number>();
-  let isReported = false;
-  let quietUntil = Number.NEGATIVE_INFINITY;
-  let shedQuietUntil = Number.NEGATIVE_INFINITY;
+  const outages = new OutageReporter(clock, warn, messages);
+  let overloadQuietUntil = Number.NEGATIVE_INFINITY;
+
   return {
     onWarning: warn,
+    onCircuitChange: (change) => outages.onCircuitChange(change),
     shed() {
-      if (clock.steady() < shedQuietUntil) return;
-      shedQuietUntil = clock.steady() + QUIET_US;
+      if (clock.steady() < overloadQuietUntil) return;
+      overloadQuietUntil = clock.steady() + QUIET_US;
       warn(OVERLOADED);
     },
-    onCircuitChange({ node, timeoutMs, state, reason, roundTripMs }) {
-      const circuit = `${timeoutMs} ${node}`;
-      // Limiters share these hooks, and the circuit of a closed limiter never reports again.
-      for (const [name, at] of open) if (clock.steady() - at > GONE_US) open.delete(name);
-      if (state === "closed") {
-        open.delete(circuit);
-        if (open.size > 0 || !isReported) return;
-        isReported = false;
-        warn({ code: "TIDEGATE_STORE_BACK", message: messages.back });
-      } else if (state === "open") {
-        isReported &&= open.size > 0;
-        open.set(circuit, clock.steady());
-        // A store that is only slow has a warning of its own.
-        if (roundTripMs !== undefined) return;
-        // The circuit opens again after each failed probe, so one of these reports an outage from the quiet time.
-        if (isReported || clock.steady() < quietUntil) return;
-        isReported = true;
-        quietUntil = clock.steady() + QUIET_US;
-        warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message: messages.unavailable(node, reason) });
-      }
-    },
   };
+}
+
+/**
+ * A store has a circuit breaker for each server and timeout, and each opens again after every failed probe. This class
+ * turns all those changes into two warnings: one when the outage begins, and one when the last circuit has closed.
+ */
+class OutageReporter {
+  readonly #clock: SteadyClock;
+  readonly #warn: (warning: Warning) => void;
+  readonly #messages: OutageMessages;
+  /** For each circuit that is not closed: when it last opened. */
+  readonly #openedAt = new Map<string, number>();
+  /** Whether the present outage has had its warning. */
+  #isReported = false;
+  #quietUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: SteadyClock, warn: (warning: Warning) => void, messages: OutageMessages) {
+    this.#clock = clock;
+    this.#warn = warn;
+    this.#messages = messages;
+  }
+
+  onCircuitChange(change: CircuitChange): void {
+    this.#forgetAbandoned();
+
+    const circuit = `${change.timeoutMs} ${change.node}`;
+    if (change.state === "open") this.#onOpen(circuit, change);
+    if (change.state === "closed") this.#onClose(circuit);
+  }
+
+  #onOpen(circuit: string, { node, reason, roundTripMs }: CircuitChange): void {
+    const isNewOutage = this.#openedAt.size === 0;
+    if (isNewOutage) this.#isReported = false;
+    this.#openedAt.set(circuit, this.#clock.steady());
+
+    // A store that is only slow has a warning of its own.
+    if (roundTripMs !== undefined) return;
+    // An outage that begins in the quiet time is not lost: the next failed probe after that time reports it.
+    if (this.#isReported || this.#clock.steady() < this.#quietUntil) return;
+
+    this.#isReported = true;
+    this.#quietUntil = this.#clock.steady() + QUIET_US;
+    const message = this.#messages.unavailable(node, reason);
+    this.#warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message });
+  }
+
+  #onClose(circuit: string): void {
+    this.#openedAt.delete(circuit);
+    if (this.#openedAt.size > 0 || !this.#isReported) return;
+
+    this.#isReported = false;
+    this.#warn({ code: "TIDEGATE_STORE_BACK", message: this.#messages.back });
+  }
+
+  /** Limiters may share these hooks, and a limiter that closes during an outage never reports its end. */
+  #forgetAbandoned(): void {
+    for (const [circuit, openedAt] of this.#openedAt) {
+      if (this.#clock.steady() - openedAt > ABANDONED_US) this.#openedAt.delete(circuit);
+    }
+  }
 }
