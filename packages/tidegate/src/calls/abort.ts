@@ -1,13 +1,18 @@
-// Lets a caller stop waiting for a call, with an AbortSignal.
+// Lets a caller stop waiting for a call, with an AbortSignal. The call itself continues, because a request that has
+// been sent to a store cannot be taken back.
 
 import type { CallOptions } from "../limiter.ts";
+import { getOrCreate } from "../platform/collections.ts";
 import { type CallName, validateCallOptions } from "../policy/request.ts";
 import type { Awaitable } from "../ports/awaitable.ts";
 
 /**
- * Validates the options of a call, and runs it unless their signal has aborted. If that aborts later, the promise
- * rejects at once, but the call continues.
+ * Thousands of calls may have the same signal, and adding a listener to it searches all others. So each signal gets
+ * only one listener, which runs these callbacks.
  */
+const callbacksBySignal = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** Validates the options of a call, and runs it unless their signal has aborted. It rejects instead of throwing. */
 export function runCall<T>(
   name: CallName,
   options: CallOptions | undefined,
@@ -17,7 +22,9 @@ export function runCall<T>(
     validateCallOptions(name, options);
     const signal = options?.signal;
     signal?.throwIfAborted();
-    return untilAborted(Promise.resolve(call()) as Promise<T>, signal);
+
+    const answer = Promise.resolve(call()) as Promise<T>;
+    return untilAborted(answer, signal);
   } catch (error) {
     return Promise.reject(error);
   }
@@ -26,25 +33,27 @@ export function runCall<T>(
 /** Settles like `work`, or rejects with the signal's reason if that aborts first. */
 export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
+
   return new Promise((resolve, reject) => {
-    work.then(resolve, reject).finally(onAbort(signal, () => reject(signal.reason)));
+    const settled = work.then(resolve, reject);
+    const stopListening = onAbort(signal, () => reject(signal.reason));
+    settled.finally(stopListening);
   });
 }
 
-/** The calls of a signal share one listener, because adding a listener takes as long as searching all others. */
-const callbacksOf = new WeakMap<AbortSignal, Set<() => void>>();
-
-function callBack(this: AbortSignal): void {
-  for (const callback of callbacksOf.get(this)!) callback();
-}
-
-/** Calls `callback` if the signal aborts before the returned function is called. */
+/** Calls `callback` when the signal aborts. Returns a function that removes it. */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const callbacks = callbacksOf.get(signal) ?? new Set();
-  callbacksOf.set(signal, callbacks.add(callback));
-  signal.addEventListener("abort", callBack, { once: true });
+  const callbacks = getOrCreate(callbacksBySignal, signal, () => new Set());
+  callbacks.add(callback);
+  // A signal ignores a listener that it already has.
+  signal.addEventListener("abort", runCallbacks, { once: true });
+
   return () => {
     callbacks.delete(callback);
-    if (callbacks.size === 0) signal.removeEventListener("abort", callBack);
+    if (callbacks.size === 0) signal.removeEventListener("abort", runCallbacks);
   };
+}
+
+function runCallbacks(this: AbortSignal): void {
+  for (const callback of callbacksBySignal.get(this) ?? []) callback();
 }

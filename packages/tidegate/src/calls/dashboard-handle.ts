@@ -1,5 +1,8 @@
-// The part of a limiter that tidegate-dashboard-agent uses. That package may have loaded another copy of the library,
-// so it finds this under a registered symbol, and compiles policies with the limiter's own code.
+// The internals of a limiter that tidegate-dashboard-agent needs to show it on the dashboard, and to apply the changes
+// that are made there.
+//
+// That package may have loaded another copy of the library. So it finds the handle under a symbol that all copies
+// share, and compiles policies with the limiter's own code.
 
 import type { Limiter } from "../limiter.ts";
 import { sharedSymbol } from "../platform/shared-by-copies.ts";
@@ -13,32 +16,39 @@ export const DASHBOARD_HANDLE = sharedSymbol("dashboardHandle");
 export interface DashboardHandle {
   readonly context: CallContext;
   readonly compilePolicy: typeof compilePolicy;
+  /** Connects to the limiter's Redis. Undefined for any other store, and for a serverless one. */
   readonly link: StoreLink | undefined;
   readonly region: string | undefined;
   readonly gossip: object | undefined;
   readonly events: StoreEvents;
-  /** Set once the limiter has joined. */
-  node?: {
-    readonly ready: Promise<void>;
-    /** Redis' clock less that of this process. Blocks and overrides end by the former. */
-    readonly clock: { readonly offsetMs: number };
-    close(): Promise<void>;
-  };
+  /** The agent sets this when the limiter joins. */
+  node?: DashboardNode;
 }
 
+interface DashboardNode {
+  /** Resolves once the dashboard's changes are in force, or the first attempt to read them has been given up. */
+  readonly ready: Promise<void>;
+  /** Redis' clock minus that of this process. Blocks and overrides end by Redis' clock. */
+  readonly clock: { readonly offsetMs: number };
+  close(): Promise<void>;
+}
+
+interface StoreListener {
+  onCircuitChange(change: CircuitChange): void;
+  /** A call was dropped, because the store is overloaded. */
+  shed(): void;
+}
+
+/** Returns undefined for anything but a limiter from createLimiter() of a compatible version. */
 export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined {
   return Object(limiter)[DASHBOARD_HANDLE];
 }
 
-/** Passes on events of the stores, which take their hooks before a limiter can join. */
+/** Stores get their hooks when the limiter is created, before it can join. This lets the agent listen later. */
 export class StoreEvents {
-  listener:
-    | {
-        onCircuitChange(change: CircuitChange): void;
-        shed(): void;
-      }
-    | undefined;
+  listener: StoreListener | undefined;
 
+  /** Returns hooks that call these, and the listener too. */
   addTo(hooks: InternalTelemetry | undefined): InternalTelemetry {
     return {
       ...hooks,

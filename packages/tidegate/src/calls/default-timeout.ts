@@ -1,4 +1,5 @@
-// For the service's Envoy frontend, whose callers state how long they wait.
+// Fits the store's timeout into the time that a caller waits. The service's Envoy frontend uses this, because Envoy
+// states that time in each call.
 
 import type { Limiter, Requests } from "../limiter.ts";
 import { memoize } from "../platform/memoize.ts";
@@ -9,22 +10,27 @@ import { createKeyCalls } from "./key-calls.ts";
 import { splitIntoGroups } from "./lists/groups.ts";
 import { createParts } from "./requests/parts.ts";
 
-/** Returns how many timeouts a check may need for its decision: takeGroups() takes one group before the others. */
-export function countCheckSteps(limiter: Limiter, requests: Requests): number {
-  const { parts } = createParts(contextOf(limiter), requests);
-  return parts.length > 1 && splitIntoGroups(parts).length > 1 ? 2 : 1;
-}
-
 /**
  * Returns a view of a limiter whose checks, peeks and refunds have another timeout, under policies that set none. Keep
- * the view, and use few different timeouts: each has a circuit of its own.
+ * the view, and use few different timeouts, because each has a circuit breaker of its own.
  */
 export function withDefaultTimeout(limiter: Limiter, timeoutMs: number): Limiter {
-  const timed = memoize((policy: Policy) =>
+  const withTimeout = memoize((policy: Policy) =>
     policy.setsTimeout ? policy : { ...policy, timeoutMs, original: policy },
   );
-  const context = { ...contextOf(limiter), timed };
+  const context = { ...contextOf(limiter), withTimeout };
+
   const view = { ...limiter, ...createChecks(context), ...createKeyCalls(context) };
   registerContext(view, context);
   return view;
+}
+
+/**
+ * Returns how many round trips a check needs in a row, each of which may take a whole timeout. That is two if its
+ * counters are in several stores or Cluster slots, because takeGroups() asks one of them before the others.
+ */
+export function countCheckSteps(limiter: Limiter, requests: Requests): number {
+  const { parts } = createParts(contextOf(limiter), requests);
+  const hasSeveralGroups = parts.length > 1 && splitIntoGroups(parts).length > 1;
+  return hasSeveralGroups ? 2 : 1;
 }

@@ -1,48 +1,65 @@
-// The calls that close() waits for. An idle store does not mean that they are over: a list that one server of a Cluster
-// has denied must still give back its units on the others.
+// Counts the calls in flight, so that close() can wait for them.
+//
+// It is not enough to wait until the store is idle, because a call may have several steps. For example, a list that one
+// server of a Cluster has denied must still give back its units on the others.
 
+import type { CallOptions } from "../limiter.ts";
 import { type Resolvers, withResolvers } from "../platform/es2024.ts";
+import type { CallName } from "../policy/request.ts";
 import type { Awaitable } from "../ports/awaitable.ts";
 import { MAX_QUEUE_MS, type Timer, waitAtMost } from "../ports/timer.ts";
 import { runCall } from "./abort.ts";
 
-/** The time to take units and to give them back. A call never ends if an edge runtime has cancelled its request. */
+/**
+ * Enough to take units and to give them back. The wait needs a bound, because a call never ends if an edge runtime has
+ * cancelled its request.
+ */
 const MAX_CALL_MS = 2 * MAX_QUEUE_MS;
 
 export class OpenCalls {
   readonly #timer: Timer;
   #count = 0;
-  #ended: Resolvers<void> | undefined;
+  /** Set by close(). */
+  #allEnded: Resolvers<void> | undefined;
 
   constructor(timer: Timer) {
     this.#timer = timer;
   }
 
+  /** Like runCall(), and tracks the call. It stays open after its signal aborts, because it continues. */
+  run<T>(name: CallName, options: CallOptions | undefined, call: () => Awaitable<T>): Promise<T> {
+    return runCall(name, options, () => this.track(call()));
+  }
+
   /** Counts a call until it has its answer. Use the result in place of the argument. */
   track<Answer>(answer: Awaitable<Answer>): Promise<Answer> {
     const promise = Promise.resolve(answer) as Promise<Answer>;
-    if (typeof answer !== "object" || !("then" in answer!)) return promise;
-    this.#count += 1;
-    return promise.then(this.#leave, this.#fail);
-  }
+    const isPending = typeof answer === "object" && answer !== null && "then" in answer;
+    if (!isPending) return promise;
 
-  /** Like runCall(). A call stays open after its signal aborts, because it continues. */
-  readonly run: typeof runCall = (name, options, call) =>
-    runCall(name, options, () => this.track(call()));
+    this.#count += 1;
+    return promise.then(this.#onAnswer, this.#onError);
+  }
 
   /** Waits until no call is open. */
   async close(): Promise<void> {
-    this.#ended = withResolvers();
-    if (this.#count > 0) await waitAtMost(MAX_CALL_MS, this.#timer, this.#ended.promise);
+    this.#allEnded = withResolvers();
+    if (this.#count > 0) await waitAtMost(MAX_CALL_MS, this.#timer, this.#allEnded.promise);
   }
 
-  readonly #leave = <Result>(result: Result): Result => {
-    this.#count -= 1;
-    if (this.#count === 0) this.#ended?.resolve();
-    return result;
+  // These two are fields, so that a check allocates no closures for them.
+  readonly #onAnswer = <Answer>(answer: Answer): Answer => {
+    this.#endCall();
+    return answer;
   };
 
-  readonly #fail = (error: unknown): never => {
-    throw this.#leave(error);
+  readonly #onError = (error: unknown): never => {
+    this.#endCall();
+    throw error;
   };
+
+  #endCall(): void {
+    this.#count -= 1;
+    if (this.#count === 0) this.#allEnded?.resolve();
+  }
 }

@@ -1,4 +1,9 @@
-// Combines the decisions of a call's parts into one decision, and reports it.
+// Combines the decisions of a call's parts into the one that its caller gets. A part is one counter: that of a policy,
+// a unit and a key. A request has a part for each unit of its limits, and a call may be a list of requests:
+//
+//   call ─┬─ request "chat" ─┬─ part chat          the most restrictive part decides its request,
+//         │                  └─ part chat/tokens   and the most restrictive request decides the call
+//         └─ request "org"  ─── part org
 
 import { HELD_RETRY_US } from "../../algorithms/state/holds.ts";
 import { combineShared } from "../../decisions/combine.ts";
@@ -20,106 +25,179 @@ import type { Resolved } from "../requests/resolve-request.ts";
 import { isShadow } from "../requests/target.ts";
 import { isReported } from "../waiting/keeps-waiting.ts";
 
-/** Returns the decision of a call whose parts have theirs. */
-export function buildListDecision(list: PartList): Decision {
-  let crossed: Crossing[] | undefined;
-  // Only the whole has the crossings, because several requests may share a part.
-  for (const part of list.parts) {
-    part.decision &&= withoutStoreFields(part.decision);
-    if (part.decision?.crossed === undefined) continue;
-    // A settlement also has parts for units whose limits are not in force.
-    if (list.requests.some(({ parts }) => parts.includes(part)))
-      crossed = [...(crossed ?? []), ...part.decision.crossed];
-    part.decision = withCrossed(part.decision);
-  }
-  return withCrossed(combineRequests(list), crossed);
-}
-
-function combineRequests(list: PartList): Decision {
-  const { requests } = list;
-  if (!list.isList) return decisionOfRequest(requests[0]!, list)!;
-  const parts = requests.map((request) => decisionOfRequest(request, list));
-  // The numbers of a shadow policy must not reach its clients.
-  const rank = (decision: Decision, index: number) =>
-    isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : decision.remaining;
-  return { ...combineShared(parts, rank), parts };
-}
-
 /**
- * Like buildListDecision(), and reports it with the cost of its own key, and the units that other keys were charged.
+ * Decisions by part. For speed, takes and settlements leave theirs in the parts instead, and those apply to any part
+ * that is missing here.
  */
-export function reportDecision(list: PartList, waiter?: WaiterHint): Decision {
-  const decision = buildListDecision(list);
+type PartDecisions = ReadonlyMap<CallPart, Decision>;
+
+/** Returns the decision of a call. */
+export function buildListDecision(list: PartList, given?: PartDecisions): Decision {
+  const decision = list.isList
+    ? combineRequests(list, given)
+    : decideRequest(list.requests[0]!, list, given)!;
+  return withCrossed(decision, collectCrossings(list, given));
+}
+
+/** Like buildListDecision(), and reports the decision to the telemetry, unless a waiting job is going to ask again. */
+export function reportDecision(
+  list: PartList,
+  waiter?: WaiterHint,
+  given?: PartDecisions,
+): Decision {
+  const decision = buildListDecision(list, given);
+
   const { decided, telemetry } = list.context;
-  if (decided === undefined && telemetry?.alsoCharged === undefined) return decision;
-  if (!isReported(decision, waiter)) return decision;
-  let ownCost = 0;
-  let byUnit: Cost | undefined;
-  for (const { entry, key, request, target } of list.requests) {
-    let { cost = 1 } = request;
-    const isOwn = entry.name === decision.policy && key === decision.key;
-    if (typeof cost === "object") {
-      if (isOwn) byUnit = cost;
-      cost = costOf(reportedPolicy(target.limits.policies, decision), cost);
-    }
-    if (isOwn) ownCost += cost;
-    else if (decision.allowed) telemetry?.alsoCharged?.(entry.name, key, cost);
-  }
-  decided?.(decision, ownCost, byUnit);
+  const hasListener = decided !== undefined || telemetry?.alsoCharged !== undefined;
+  if (hasListener && isReported(decision, waiter)) report(list, decision);
   return decision;
 }
 
-/** Chooses the unit of a reported cost. All allowed requests have the same one, so that their costs can be added. */
-function reportedPolicy(policies: readonly Policy[], { allowed, limitName }: Decision): Policy {
-  for (const policy of policies)
-    if (!allowed && policy.limitNames.includes(limitName)) return policy;
-  for (const policy of policies) if (policy.unit !== undefined) return policy;
-  return policies[0]!;
+/** Whether a concurrency limit denies a part until a permit is released. */
+export function lacksPermit(policy: Policy, decision: Decision | undefined): boolean {
+  if (!decision?.retryAfterMs || !isCounted(decision)) return false;
+
+  const limit = policy.limits[policy.limitNames.indexOf(decision.limitName)];
+  return limit?.algorithm === "concurrency";
 }
 
-/** Undefined if the request was not decided, because another one of its list was denied. */
-function decisionOfRequest(resolved: Resolved, list: PartList): Decision | undefined {
+function combineRequests(list: PartList, given: PartDecisions | undefined): Decision {
+  const { requests } = list;
+  const decisions = requests.map((request) => decideRequest(request, list, given));
+
+  // The lowest rank supplies the numbers. Those of a shadow policy must not reach its clients.
+  const rank = (decision: Decision, index: number) =>
+    isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : decision.remaining;
+  return { ...combineShared(decisions, rank), parts: decisions };
+}
+
+/** Returns undefined if the request was not decided, because another one of its list was denied. */
+function decideRequest(
+  resolved: Resolved,
+  list: PartList,
+  given: PartDecisions | undefined,
+): Decision | undefined {
   const { entry, target, parts } = resolved;
   if (target.fixed !== undefined) return target.fixed;
-  const combined =
-    (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts)) ??
-    findDenial(list.parts, entry.name, resolved.key);
-  if (combined === undefined) return undefined;
-  // No wait helps under these limits, but later ones could allow the cost.
-  const isLater = combined.retryAfterMs === null && target.laterMs !== undefined;
-  if (combined.policy === entry.name && !isLater) return combined;
-  return {
-    ...combined,
-    policy: entry.name,
-    retryAfterMs: isLater ? target.laterMs! : combined.retryAfterMs,
-  };
+
+  const ofParts = parts.length === 1 ? decidePart(parts[0]!, given) : combineUnits(parts, given);
+  const decision = ofParts ?? findDenialOfKey(resolved, list, given);
+  if (decision === undefined) return undefined;
+
+  // No wait helps under an override's limits, but the limits after it may allow the cost.
+  if (decision.retryAfterMs === null && target.laterMs !== undefined) {
+    return { ...decision, policy: entry.name, retryAfterMs: target.laterMs };
+  }
+  // A store names a unit's counter, such as "chat/tokens". The caller gets the policy's name.
+  return decision.policy === entry.name ? decision : { ...decision, policy: entry.name };
 }
 
-/** The remaining amounts of different units can only be compared as shares. */
-function combineUnits(parts: readonly CallPart[]): Decision | undefined {
-  const decisions = parts.map(withRetryHint);
-  const isKnown =
-    !decisions.includes(undefined) || decisions.some((decision) => decision?.allowed === false);
-  return isKnown
-    ? combineShared(decisions, ({ remaining, limit }) => remaining / (limit || 1))
-    : undefined;
+function combineUnits(
+  parts: readonly CallPart[],
+  given: PartDecisions | undefined,
+): Decision | undefined {
+  const decisions = parts.map((part) => decidePart(part, given));
+  const isUndecided =
+    decisions.includes(undefined) && !decisions.some((decision) => decision?.allowed === false);
+  if (isUndecided) return undefined;
+
+  // The remaining amounts of different units can only be compared as shares.
+  return combineShared(decisions, ({ remaining, limit }) => remaining / (limit || 1));
 }
 
-/** Returns a denial of a key under any unit of a count. A node may have cached its block for another unit. */
-function findDenial(parts: readonly CallPart[], count: string, key: string): Decision | undefined {
-  const denied = parts.filter((part) => part.decision?.allowed === false && part.key === key);
-  return denied.find(({ policy }) => withoutUnit(policy.name) === count)?.decision;
+/** Looks under all units of the request's policy, because a node may have cached the key's block for another unit. */
+function findDenialOfKey(
+  { entry, key }: Resolved,
+  list: PartList,
+  given: PartDecisions | undefined,
+): Decision | undefined {
+  for (const part of list.parts) {
+    const decision = decisionOf(part, given);
+    const isDenialOfKey =
+      decision?.allowed === false &&
+      part.key === key &&
+      withoutUnit(part.policy.name) === entry.name;
+    if (isDenialOfKey) return toPublic(decision);
+  }
+  return undefined;
 }
 
-/** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
-function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
-  if (!policy.hasPermits || !lacksPermit({ policy, decision })) return decision;
-  const retryAfterMs = Math.min(decision!.retryAfterMs!, HELD_RETRY_US / 1_000);
-  return { ...decision!, retryAfterMs, onlyHeld: true };
+function decidePart(part: CallPart, given: PartDecisions | undefined): Decision | undefined {
+  const answer = decisionOf(part, given);
+  if (answer === undefined) return undefined;
+
+  const decision = toPublic(answer);
+  if (!part.policy.hasPermits || !lacksPermit(part.policy, decision)) return decision;
+
+  // The store returns the time until a permit expires. Most are released long before that, so give a short hint.
+  const retryAfterMs = Math.min(decision.retryAfterMs!, HELD_RETRY_US / 1_000);
+  return { ...decision, retryAfterMs, onlyHeld: true };
 }
 
-/** Whether a concurrency limit denies a part until a permit is released. */
-export function lacksPermit({ policy, decision }: Pick<CallPart, "policy" | "decision">): boolean {
-  if (!decision?.retryAfterMs || !isCounted(decision)) return false;
-  return policy.limits[policy.limitNames.indexOf(decision.limitName)]?.algorithm === "concurrency";
+function decisionOf(part: CallPart, given: PartDecisions | undefined): Decision | undefined {
+  return given?.get(part) ?? part.decision;
+}
+
+/** Several requests may share a part, so crossed thresholds appear only once, in the decision of the whole call. */
+function toPublic(decision: Decision): Decision {
+  return withCrossed(withoutStoreFields(decision));
+}
+
+function collectCrossings(
+  { parts, requests }: PartList,
+  given: PartDecisions | undefined,
+): Crossing[] | undefined {
+  let crossings: Crossing[] | undefined;
+  for (const part of parts) {
+    const crossed = decisionOf(part, given)?.crossed;
+    if (crossed === undefined) continue;
+
+    // A settlement also has parts for units whose limits are not in force. They belong to no request.
+    if (requests.some((request) => request.parts.includes(part))) {
+      crossings ??= [];
+      crossings.push(...crossed);
+    }
+  }
+  return crossings;
+}
+
+/** Reports a decision with the cost of the key that it describes. The other keys of a list are reported as charged. */
+function report({ context, requests }: PartList, decision: Decision): void {
+  const { decided, telemetry } = context;
+  let ownCost = 0;
+  let ownCostByUnit: Cost | undefined;
+
+  for (const { entry, key, request, target } of requests) {
+    const { cost = 1 } = request;
+    const isByUnit = typeof cost === "object";
+    const units = isByUnit
+      ? costOf(chooseReportedUnit(target.limits.policies, decision), cost)
+      : cost;
+
+    if (entry.name === decision.policy && key === decision.key) {
+      ownCost += units;
+      if (isByUnit) ownCostByUnit = cost;
+    } else if (decision.allowed) {
+      telemetry?.alsoCharged?.(entry.name, key, units);
+    }
+  }
+  decided?.(decision, ownCost, ownCostByUnit);
+}
+
+/**
+ * A cost by unit is reported as one number. A denial uses the unit that was lacking. Allowed requests all use the first
+ * named unit, so that their costs can be added up.
+ * @param policies the limits of a request, by unit.
+ */
+function chooseReportedUnit(policies: readonly Policy[], { allowed, limitName }: Decision): Policy {
+  if (!allowed) {
+    for (const policy of policies) {
+      if (policy.limitNames.includes(limitName)) return policy;
+    }
+  }
+  return policies.find(hasNamedUnit) ?? policies[0]!;
+}
+
+function hasNamedUnit({ unit }: Policy): boolean {
+  return unit !== undefined;
 }

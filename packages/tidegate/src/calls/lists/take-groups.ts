@@ -1,78 +1,106 @@
-// Takes the parts of a call that are in several stores or Cluster slots, all or nothing. If one group denies, the units
-// taken in the others are given back. No limit is ever exceeded, but other requests may be denied meanwhile.
+// Charges a call whose limits live in several stores or Redis Cluster slots. The call's counters, or parts, in one such
+// place form a group, and only a group can be charged atomically. So if one group denies or fails, we roll back the
+// others with refunds.
 //
-//   a group     the units of the others
-//   denies      go back, except with `chargeDenied`
-//   fails       go back likewise. But they stay if the caller can retry under its id
+// No limit is ever exceeded this way, but units that await their refund may cause other requests to be denied.
 
 import { TidegateError } from "../../errors.ts";
 import { denies, recordDecisions } from "../../ports/parts.ts";
-import type { Group, Outcome, Part, TakeOptions } from "../../ports/store.ts";
-import { undoGroups } from "./undo-groups.ts";
+import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
+import { type TakenGroup, undoGroups } from "./undo-groups.ts";
 
-/** How long receipts are kept: longer than all groups take to answer. */
-const RECEIPT_US = 60_000_000;
+/** A refund needs the receipt of its charge, so receipts must outlive the wait for the slowest group. */
+const RECEIPT_TTL_US = 60_000_000;
 
 /**
- * Takes the group with the smallest limit and, if it allows, the others at once. That limit is usually the caller's
- * own, so a caller beyond it never holds units of a limit that all share.
+ * Takes the units of all groups or of none. Like take(), it writes the decisions into the parts.
+ * @param allParts the parts of all groups together.
+ * @returns the outcome of each group that was asked.
  */
 export async function takeGroups(
-  whole: Group,
+  allParts: Group,
   groups: readonly Group[],
   options: TakeOptions,
 ): Promise<Outcome[]> {
-  const { record, chargeDenied } = options;
-  // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
-  const receiptUs = (record?.ttlUs ?? 0) + RECEIPT_US;
+  // A rollback must cover every group that was charged, so a failure must not end the wait for the other answers.
   const errors: unknown[] = [];
-  const takeGroup = async (parts: Group) => {
-    const command = { kind: "take", parts, whole, receiptUs, ...options } as const;
+  const tryGroup = async (parts: Group): Promise<TakenGroup | undefined> => {
     try {
-      return { parts, outcome: recordDecisions(parts, await parts[0]!.store.run(command)) };
+      const outcome = await parts[0]!.store.run(createTake(parts, allParts, options));
+      recordDecisions(parts, outcome);
+      return { parts, outcome };
     } catch (error) {
-      return void errors.push(error);
+      errors.push(error);
+      return undefined;
     }
   };
-  const first = needsEveryGroup(options) ? undefined : findSmallest(groups);
-  const takenFirst = first && (await takeGroup(first));
-  if (errors.length > 0) throw errors[0];
-  if (takenFirst?.parts.some(denies)) return [takenFirst.outcome];
 
-  const all = await Promise.all(
-    groups.map((parts) => (parts === first ? takenFirst : takeGroup(parts))),
-  );
-  const taken = all.filter((group) => group !== undefined);
-  const rejection = errors.find(isReusedId);
-  const mayBeRetried = hasCallersRecord(options) && rejection === undefined;
-  const isLost = errors.length > 0 && !mayBeRetried;
-  if (!chargeDenied && (whole.some(denies) || isLost)) await undoGroups(whole, taken, options);
-  if (errors.length > 0) throw rejection ?? errors[0];
-  return taken.map(({ outcome }) => outcome);
+  // The smallest limit is usually the caller's own, and the larger ones are shared. Ask it first, so that a caller who
+  // is over its limit never ties up units that others need.
+  let smallest: TakenGroup | undefined;
+  if (!mustAskEveryGroup(options)) {
+    smallest = await tryGroup(findSmallest(groups));
+    if (smallest === undefined) throw errors[0];
+    if (smallest.parts.some(denies)) return [smallest.outcome];
+  }
+
+  const attempts = groups.map((parts) => (parts === smallest?.parts ? smallest : tryGroup(parts)));
+  const answered = (await Promise.all(attempts)).filter((group) => group !== undefined);
+
+  if (needsRollback(allParts, errors, options)) {
+    const corrected = await undoGroups(allParts, answered, options);
+    for (const part of allParts) part.decision = corrected.get(part);
+  }
+
+  if (errors.length > 0) {
+    throw errors.find(isIdConflict) ?? errors[0];
+  }
+  return answered.map(({ outcome }) => outcome);
 }
 
-/** Whether the answer is recorded under an id that the caller has chosen, and so may use again. */
-function hasCallersRecord({ record }: TakeOptions): boolean {
+function createTake(parts: Group, allParts: Group, options: TakeOptions): Command {
+  // A retry may get the recorded answer just before the record expires, and must still be able to roll back.
+  const receiptUs = (options.record?.ttlUs ?? 0) + RECEIPT_TTL_US;
+  return { kind: "take", parts, whole: allParts, receiptUs, ...options };
+}
+
+/**
+ * One denial usually settles the call. The other groups still have work to do if an earlier attempt may have left a
+ * record or a permit there, if denied requests are charged, or if the caller needs a position in each queue.
+ */
+function mustAskEveryGroup(options: TakeOptions): boolean {
+  const { isOnce = true, chargeDenied = false, waiter } = options;
+  const mayBeRetry = hasIdempotencyKey(options) || !isOnce;
+  return mayBeRetry || chargeDenied || waiter !== undefined;
+}
+
+function needsRollback(allParts: Group, errors: readonly unknown[], options: TakeOptions): boolean {
+  if (options.chargeDenied) return false;
+  if (allParts.some(denies)) return true;
+
+  // After a failure, a retry under the same id charges only the groups that are missing. Keep the others for it.
+  const canRetry = hasIdempotencyKey(options) && !errors.some(isIdConflict);
+  return errors.length > 0 && !canRetry;
+}
+
+/** Whether the answer is recorded under an id that the caller chose, rather than one that we generated. */
+function hasIdempotencyKey({ record }: TakeOptions): boolean {
   return record?.fresh === false;
 }
 
-/** Any group may have a record or permit under a caller's id. Each must charge a denial, and queue a waiter. */
-function needsEveryGroup(options: TakeOptions): boolean {
-  const { isOnce = true, chargeDenied = false, waiter } = options;
-  return hasCallersRecord(options) || !isOnce || chargeDenied || waiter !== undefined;
+/** Whether a store rejected the id because a different request has used it. No retry can succeed after that. */
+function isIdConflict(error: unknown): boolean {
+  return error instanceof TidegateError && error.code === "INVALID_REQUEST";
 }
 
 function findSmallest(groups: readonly Group[]): Group {
-  const limits = groups.map((parts) => Math.min(...parts.map(enforcedLimitOf)));
-  return groups[limits.indexOf(Math.min(...limits))]!;
+  return groups.reduce((smallest, group) =>
+    enforcedLimitOf(group) < enforcedLimitOf(smallest) ? group : smallest,
+  );
 }
 
-/** A limit that cannot deny the part does not count. `maxCost` already leaves out soft limits. */
-function enforcedLimitOf({ policy, cost }: Part): number {
-  return policy.shadow || cost === 0 ? Number.POSITIVE_INFINITY : policy.maxCost;
-}
-
-/** Whether a group rejected the id because another request has used it. Repeating the call is then useless. */
-function isReusedId(error: unknown): boolean {
-  return error instanceof TidegateError && error.code === "INVALID_REQUEST";
+/** Returns the smallest limit that could deny a group, or Infinity. `maxCost` already leaves out soft limits. */
+function enforcedLimitOf(group: Group): number {
+  const enforced = group.filter(({ policy, cost }) => !policy.shadow && cost !== 0);
+  return Math.min(...enforced.map(({ policy }) => policy.maxCost));
 }

@@ -1,34 +1,57 @@
-// The primitive below check and reserve: takes parts, all or nothing.
+// The primitive below check and reserve: take the cost of all parts of a call, or of none. A part is one counter that
+// the call touches: that of a policy, a unit and a key. A group is a set of parts that one store changes atomically.
+//
+// Takes are on the path of checks. For speed, they write each decision into its part instead of building a result.
 
+import type { Decision } from "../../decisions/decision.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
 import { isPlainTake, recordDecisions } from "../../ports/parts.ts";
 import type { CallPart, Group, Outcome, Part, TakeOptions } from "../../ports/store.ts";
-import { inGroups, runOne } from "./groups.ts";
+import { runGroup, withGroups } from "./groups.ts";
 import { takeGroups } from "./take-groups.ts";
 
-/** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */
+/** Takes all parts or none, and returns the outcome of each group that was asked. It may sort `parts`. */
 export function take(parts: CallPart[], options: TakeOptions): Awaitable<Outcome[]> {
   if (parts.length === 0) return [];
-  // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
-  if (options.record !== undefined && !options.record.fresh) parts.sort(inOrder);
-  const receiptUs = options.record?.ttlUs ?? 0;
-  return inGroups(parts, (groups) => {
-    if (groups.length === 1)
-      return runOne(groups[0]!, { kind: "take", parts: groups[0]!, receiptUs, ...options });
-    const known = isPlainTake(options) && takeNow(parts);
-    return known ? [known] : takeGroups(parts, groups, options);
+
+  // The answer under a caller's id is recorded with the first part. A retry must find it there, even if it lists its
+  // requests in another order.
+  const { record } = options;
+  if (record !== undefined && !record.fresh) parts.sort(byPolicyAndKey);
+
+  return withGroups(parts, (groups) => {
+    if (groups.length === 1) {
+      const group = groups[0]!;
+      const receiptUs = record?.ttlUs ?? 0;
+      return runGroup(group, { kind: "take", parts: group, receiptUs, ...options });
+    }
+
+    // Memory has no slots. If it can decide, as from a cached denial or from credit, no rollback is needed.
+    const outcome = isPlainTake(options) ? takeNow(parts) : undefined;
+    return outcome === undefined ? takeGroups(parts, groups, options) : [outcome];
   });
 }
 
-/** Like a take without options, if the memory of one store can decide it. Memory has no slots, so it is atomic. */
+/** Like take() without options, if the memory of one store can decide. Otherwise it returns undefined. */
 export function takeNow(parts: Group): Outcome | undefined {
   const { store } = parts[0]!;
-  const outcome = parts.every((part) => part.store === store) ? store.takeNow(parts) : undefined;
-  return outcome && recordDecisions(parts, outcome);
+  if (!parts.every((part) => part.store === store)) return undefined;
+
+  const outcome = store.takeNow(parts);
+  if (outcome !== undefined) recordDecisions(parts, outcome);
+  return outcome;
 }
 
-/** Orders parts by policy and key. */
-function inOrder(a: Part, b: Part): number {
+/** A dry run: returns each part with the decision that a check would get, and changes nothing. */
+export function peekParts(parts: readonly CallPart[]): Promise<[CallPart, Decision][]> {
+  const peek = async (part: CallPart): Promise<[CallPart, Decision]> => {
+    const decision = await part.store.peek(part);
+    return [part, decision];
+  };
+  return Promise.all(parts.map(peek));
+}
+
+function byPolicyAndKey(a: Part, b: Part): number {
   if (a.policy.name !== b.policy.name) return a.policy.name < b.policy.name ? -1 : 1;
   return a.key < b.key ? -1 : 1;
 }

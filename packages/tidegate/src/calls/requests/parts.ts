@@ -1,12 +1,19 @@
 // Turns the requests of a call into the parts that stores count: one for each policy, unit and key. Every call but a
 // plain check goes this way.
+//
+// For example, the policy "chat" limits requests and tokens. A request for the key "ann" with a cost of
+// { tokens: 500 } then has two parts: "chat" with a cost of 1, and "chat/tokens" with 500. A second request for the
+// same policy and key in the list would add its cost to the same parts.
+//
+// A `Policy` here is the store's view: only the limits of one unit.
 
-import type { CheckRequest, Requests } from "../../limiter.ts";
+import type { CheckRequest, KeyRequest, Requests } from "../../limiter.ts";
 import { costOf } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
 import {
   isList,
   type QueueHints,
+  rejectList,
   requestError,
   toRequestList,
   validateRequests,
@@ -15,33 +22,52 @@ import {
 import { nameOfPart } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
-import { type Resolved, rejectMisspelt, resolve, warnIfNoUnit } from "./resolve-request.ts";
+import { type Resolved, rejectMisspeltUnit, resolve, warnIfNoUnit } from "./resolve-request.ts";
 
-/** Up to this length of a list, a search for a part is faster than a map. */
-const SEARCHED_REQUESTS = 8;
+/** Up to this length of a list, a linear search for a part is faster than a map. */
+const MAX_SEARCHED_REQUESTS = 8;
+
+interface PartOptions extends QueueHints {
+  /**
+   * An override that blocks a key or makes it unlimited fixes the decision, so the request normally gets no parts. Set
+   * this to reach the counts that the key had before the override.
+   */
+  readonly withFixed?: boolean;
+}
 
 /**
- * Validates requests, and returns their parts. A request that an override blocks or makes unlimited has none.
- * @param withFixed whether such a request gets parts too, because it may have taken units before the override.
- * @throws TidegateError INVALID_REQUEST, or as `entryOf`.
+ * Validates requests, and returns their parts.
+ * @throws TidegateError INVALID_REQUEST, UNKNOWN_POLICY or LIMITER_CLOSED
  */
 export function createParts(
   context: CallContext,
   requests: Requests,
-  { withFixed, maxQueueMs }: QueueHints & { readonly withFixed?: boolean } = {},
+  { withFixed = false, maxQueueMs }: PartOptions = {},
 ): PartList {
   const list = new PartList(context, isList(requests), maxQueueMs);
   const add = (request: CheckRequest) => {
-    const resolved = resolve(context, request, list.requests);
-    list.requests.push(resolved);
-    if (resolved.target.fixed !== undefined && !withFixed) return;
-    rejectMisspelt(resolved, request.cost, "cost");
-    list.addParts(resolved);
+    const resolved = list.addRequest(request);
+    if (resolved.target.fixed === undefined || withFixed) list.addParts(resolved);
   };
-  if (isList(requests)) validateRequests(toRequestList(requests), add);
-  else add(requests);
+
+  if (isList(requests)) {
+    validateRequests(toRequestList(requests), add);
+  } else {
+    add(requests);
+  }
+
   warnIfNoUnit(context, list.requests);
   return list;
+}
+
+/** Like createParts(), for a call that takes no list. */
+export function createKeyParts(
+  context: CallContext,
+  request: KeyRequest,
+  options?: PartOptions,
+): PartList {
+  rejectList(request);
+  return createParts(context, request, options);
 }
 
 /** The requests of a call, and their parts. */
@@ -52,8 +78,8 @@ export class PartList {
   readonly requests: Resolved[] = [];
   readonly parts: CallPart[] = [];
   readonly #maxQueueMs: number | undefined;
-  /** Only for a long list. */
-  #byName: Map<string, CallPart> | undefined;
+  /** An index of `parts`, only for a long list. */
+  #partsByName: Map<string, CallPart> | undefined;
 
   constructor(context: CallContext, isList: boolean, maxQueueMs?: number) {
     this.context = context;
@@ -61,16 +87,31 @@ export class PartList {
     this.#maxQueueMs = maxQueueMs;
   }
 
-  /** Whether an override denies a request, so that no store must be asked. */
+  /** Whether an override denies one of the requests, so that no store needs to be asked. */
   get isBlocked(): boolean {
     return this.requests.some(({ target }) => target.fixed?.allowed === false);
   }
 
-  /** Adds the cost of one of `requests` to a part for each unit of its limits. */
+  /** Validates a request and adds it, still without parts. */
+  addRequest(request: CheckRequest): Resolved {
+    const resolved = resolve(this.context, request, this.requests);
+    this.requests.push(resolved);
+    return resolved;
+  }
+
+  /** Adds the cost of a request to a part for each unit of its limits. */
   addParts(resolved: Resolved): void {
     const { cost } = resolved.request;
+    rejectMisspeltUnit(resolved, cost, "cost");
+
     for (const policy of resolved.target.limits.policies) {
-      const part = this.#getOrCreatePart(policy, resolved);
+      const part = this.#find(policy, resolved.key) ?? this.#create(policy, resolved);
+      // One counter cannot be decided under two plans at once.
+      if (part.policy.identity !== policy.identity) {
+        const expected = "the same for all requests with this policy and key";
+        throw requestError("limits", expected, policy.choice);
+      }
+
       part.cost += costOf(policy, cost);
       validateUnits(part.cost);
       resolved.parts.push(part);
@@ -78,33 +119,25 @@ export class PartList {
   }
 
   /**
-   * Adds a part without a cost for each unit that a request's policy has, but its limits lack. The key may have counts,
-   * permits or a block there.
+   * Adds a part without a cost for each unit that the request's limits lack, but other plans of its policy have. The
+   * key may have counts, permits or a block there.
    */
   addOtherUnits(resolved: Resolved): void {
-    for (const policy of resolved.entry.units.values())
-      if (this.#find(policy, resolved.key) === undefined) this.#getOrCreatePart(policy, resolved);
+    for (const policy of resolved.entry.units.values()) {
+      if (this.#find(policy, resolved.key) === undefined) this.#create(policy, resolved);
+    }
   }
 
-  /** Under `blockFor`, a take has all units of its keys, so that no other plan escapes a block. */
-  joinBlocks(): this {
-    for (const request of this.requests)
+  /** Under `blockFor`, a denial blocks the key. It must do so in every unit, or another plan would escape the block. */
+  addUnitsForBlocks(): void {
+    for (const request of this.requests) {
       if (request.parts[0]?.policy.blockUs) this.addOtherUnits(request);
-    return this;
+    }
   }
 
-  /** Finds or adds the part of a request's key under some of its limits. */
-  #getOrCreatePart(policy: Policy, { entry, key }: Resolved): CallPart {
-    const known = this.#find(policy, key);
-    if (known?.policy.identity === policy.identity) return known;
-    if (known !== undefined)
-      throw requestError(
-        "limits",
-        "the same for all requests with this policy and key",
-        policy.choice,
-      );
+  #create(policy: Policy, { entry, key }: Resolved): CallPart {
     const part = {
-      policy: this.context.timed?.(policy) ?? policy,
+      policy: this.context.withTimeout?.(policy) ?? policy,
       key,
       cost: 0,
       used: undefined,
@@ -113,14 +146,16 @@ export class PartList {
       decision: undefined,
     };
     this.parts.push(part);
-    this.#byName?.set(nameOfPart(part), part);
+    this.#partsByName?.set(nameOfPart(part), part);
     return part;
   }
 
   #find(policy: Policy, key: string): CallPart | undefined {
-    if (this.requests.length <= SEARCHED_REQUESTS)
+    if (this.requests.length <= MAX_SEARCHED_REQUESTS) {
       return this.parts.find((part) => part.key === key && part.policy.name === policy.name);
-    this.#byName ??= new Map(this.parts.map((part) => [nameOfPart(part), part]));
-    return this.#byName.get(nameOfPart({ policy, key }));
+    }
+
+    this.#partsByName ??= new Map(this.parts.map((part) => [nameOfPart(part), part]));
+    return this.#partsByName.get(nameOfPart({ policy, key }));
   }
 }

@@ -1,4 +1,5 @@
-// Validates a request, and finds its policy and its limits. Also reports the fields of a request that no limit uses.
+// Validates a request, and finds its policy and the limits that apply to it. This file also catches mistakes in a cost
+// by unit, such as { tokns: 500 }, which would otherwise go uncounted.
 
 import type { CheckRequest, Cost } from "../../limiter.ts";
 import { didYouMean, joinWords } from "../../options/options.ts";
@@ -12,23 +13,24 @@ import {
 } from "../../policy/request.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
-import type { LimiterPolicy } from "./policy-entries.ts";
+import type { PolicyEntry } from "./policy-entry.ts";
 import type { Target } from "./target.ts";
 
 /** A valid request with its limits. */
 export interface Resolved {
   readonly request: CheckRequest;
-  readonly entry: LimiterPolicy;
+  readonly entry: PolicyEntry;
+  /** The limits after the request's plan, overrides and grants. */
   readonly target: Target;
-  /** The key as it is counted. */
+  /** The key as it is counted: a long one is hashed. */
   readonly key: string;
-  /** One for each unit of its limits. A PartList adds them. */
+  /** Its counters, one for each unit of its limits. A PartList adds them. */
   readonly parts: CallPart[];
 }
 
 /**
- * @param earlier the requests before it in its list.
- * @throws TidegateError INVALID_REQUEST, or as `entryOf`.
+ * @param earlier the requests before this one in its list.
+ * @throws TidegateError INVALID_REQUEST, UNKNOWN_POLICY or LIMITER_CLOSED
  */
 export function resolve(
   { entries, entryOf }: CallContext,
@@ -41,55 +43,74 @@ export function resolve(
   const { cost = 1 } = request;
   validateCost(cost);
   rejectOtherFields(request);
+
   let target = entries.target(entry, request, cost);
-  // The time to retry after an override depends on the cost of all requests for the key.
+
+  // If an override's limits are too small for the cost, the target has the time until other limits could allow it. A
+  // list is charged as one, so that time depends on the cost of all its requests for the key.
   if (target.override !== undefined && typeof cost === "number") {
-    const sum = cost + costOfKey(earlier, entry, key);
-    if (sum > cost) target = entries.target(entry, request, sum);
+    const earlierCost = sumCostsOfKey(earlier, entry, key);
+    if (earlierCost > 0) target = entries.target(entry, request, cost + earlierCost);
   }
   return { request, entry, target, key, parts: [] };
 }
 
-/** Returns the cost of the requests for a policy and key, as limits without a unit count it. */
-function costOfKey(requests: readonly Resolved[], entry: LimiterPolicy, key: string): number {
-  const costs = requests
-    .filter((request) => request.entry === entry && request.key === key)
-    .map(({ request: { cost } }) => (typeof cost === "number" ? cost : 1));
-  return costs.reduce((sum, cost) => sum + cost, 0);
-}
-
-/** Returns the limits of a request, and those that its policy has for other units. */
-function knownLimits({ entry, target }: Resolved): Policy[] {
-  return [...target.limits.policies, ...entry.units.values()];
-}
-
 /**
- * Rejects a cost that lacks a unit of the limits, and has one that the policy does not know. An unknown unit alone is
- * no error: its limit may have been removed while the application runs.
+ * Rejects a cost that lacks a unit of the limits, and also has a unit that the policy does not know. An unknown unit
+ * alone is no error, because its limit may have been removed while the application runs.
  */
-export function rejectMisspelt(resolved: Resolved, cost: Cost | undefined, field: string): void {
+export function rejectMisspeltUnit(
+  resolved: Resolved,
+  cost: Cost | undefined,
+  field: string,
+): void {
   if (typeof cost !== "object") return;
+
   const { policies } = resolved.target.limits;
-  if (policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit))) return;
-  const known = knownLimits(resolved).map(({ unit }) => unit);
-  const unknown = Object.keys(cost).find((unit) => !known.includes(unit));
+  const hasAllUnits = policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit));
+  if (hasAllUnits) return;
+
+  const knownUnits = limitsOfAllUnits(resolved).map(({ unit }) => unit);
+  const unknown = Object.keys(cost).find((unit) => !knownUnits.includes(unit));
   if (unknown === undefined) return;
-  const units = policies.flatMap(({ unit }) => unit ?? []);
+
+  const units = policies.map(({ unit }) => unit).filter((unit) => unit !== undefined);
   throw requestError(field, `given in ${joinWords(units)}`, unknown, didYouMean(unknown, units));
 }
 
-/** Reports a cost by unit that no limit of the call uses. */
+/** Warns if the first request has a cost by unit, although no policy of the call has any unit. */
 export function warnIfNoUnit({ warn }: CallContext, requests: readonly Resolved[]): void {
   const { request, entry } = requests[0]!;
-  if (typeof request.cost === "object" && !requests.some(hasUnit)) {
-    const message =
-      `A request for policy ${entry.name} has a cost by unit, but none of its limits has a unit, so it is charged ` +
-      'a cost of 1. Set the unit on the limit, as in unit: "tokens", or pass a number.';
-    warn({ code: "TIDEGATE_NO_UNIT", message });
-  }
+  if (typeof request.cost !== "object" || requests.some(knowsAnyUnit)) return;
+
+  const message =
+    `A request for policy ${entry.name} has a cost by unit, but none of its limits has a unit, so it is charged ` +
+    'a cost of 1. Set the unit on the limit, as in unit: "tokens", or pass a number.';
+  warn({ code: "TIDEGATE_NO_UNIT", message });
 }
 
-function hasUnit(request: Resolved): boolean {
-  const isNamed = ({ unit }: Policy) => unit !== undefined;
-  return request.target.limits.policies.some(isNamed) || knownLimits(request).some(isNamed);
+/** A cost by unit counts as 1, as it does for limits without a unit. */
+function sumCostsOfKey(requests: readonly Resolved[], entry: PolicyEntry, key: string): number {
+  let sum = 0;
+  for (const other of requests) {
+    if (other.entry !== entry || other.key !== key) continue;
+
+    const { cost } = other.request;
+    sum += typeof cost === "number" ? cost : 1;
+  }
+  return sum;
+}
+
+function knowsAnyUnit(resolved: Resolved): boolean {
+  // The first test is only a shortcut, which usually saves building the whole list.
+  return resolved.target.limits.policies.some(hasUnit) || limitsOfAllUnits(resolved).some(hasUnit);
+}
+
+function hasUnit({ unit }: Policy): boolean {
+  return unit !== undefined;
+}
+
+/** Returns the request's limits by unit, and those of the other plans and overrides of its policy. */
+function limitsOfAllUnits({ entry, target }: Resolved): Policy[] {
+  return [...target.limits.policies, ...entry.units.values()];
 }

@@ -1,4 +1,9 @@
-// Finds the limits of a request. An override changes those that the request has chosen, and grants raise the result.
+// Finds the "target" of a request: the limits that decide it. There are three steps:
+//
+//   1. The request chooses a plan or brings its own limits. Otherwise, those of the policy apply.
+//   2. An override for the key may replace them. It may also block the key or make it unlimited, which fixes the
+//      decision without a store.
+//   3. Grants add extra units to the calendar windows of the result.
 
 import { createBlocked, createUnlimited, type Decision } from "../../decisions/decision.ts";
 import type { Cost } from "../../limiter.ts";
@@ -8,64 +13,80 @@ import { couldAllow, type LimitSet } from "../../policy/limit-set.ts";
 import type { OverrideTable } from "../../policy/overrides/override-table.ts";
 import type { Plans } from "../../policy/plans.ts";
 
-/** How a request is decided. */
 export interface Target {
-  /** If the decision is fixed: the limits without the override. */
+  /** If the decision is fixed, these are the limits that the key would have without the override. */
   readonly limits: LimitSet;
   /** The decision, if an override blocks the key or makes it unlimited. */
   readonly fixed: Decision | undefined;
-  /** The `key` of the override. */
+  /** The key or pattern of the override that applies. */
   readonly override: string | undefined;
-  /** Milliseconds until other limits apply that could allow the cost; undefined if these could, or none will. */
+  /** Only if the override's limits are too small for the cost: milliseconds until others apply that could allow it. */
   readonly laterMs: number | undefined;
   /** Only with `fixed`: from when the overrides allow the key, in microseconds; Infinity for never. */
   readonly blockedUntil?: number;
-  /** Whether the override has limits, but replaces and adds none. */
+  /** Whether the override has limits that neither replace nor add any, which deserves a warning. */
   readonly isUnmatched?: boolean;
 }
 
-interface KeyAtTime {
+interface PolicyRules {
+  readonly name: string;
+  readonly overrides: OverrideTable;
+  readonly plans: Plans;
+}
+
+interface TargetQuery {
   readonly key: string;
-  /** The plan or the limits of the request, or else the policy's own. */
+  /** The result of step 1. */
   readonly chosen: LimitSet;
   readonly cost: Cost;
   readonly nowUs: number;
 }
 
 export function findTarget(
-  { name, overrides, plans }: { name: string; overrides: OverrideTable; plans: Plans },
+  { name, overrides, plans }: PolicyRules,
   grants: GrantTable,
-  { key, chosen, cost, nowUs }: KeyAtTime,
+  { key, chosen, cost, nowUs }: TargetQuery,
 ): Target {
-  const found = overrides.size ? overrides.find(key, nowUs) : undefined;
+  const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
   const overridden = found?.effect?.over(chosen) ?? chosen;
   const limits = grants.raise(overridden, key, nowUs);
-  if (found === undefined)
+  if (found === undefined) {
     return { limits, fixed: undefined, override: undefined, laterMs: undefined };
+  }
 
-  const { key: override, unlimited, plan } = found.options;
-  const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
-  const allowsFrom = () => overrides.allowsFrom(key, found, cost, chosen);
+  const { key: override, unlimited, blocked, plan } = found.options;
   if (unlimited) {
     const fixed = createUnlimited(name, countedKey(key));
     return { limits, fixed, override, laterMs: undefined, blockedUntil: 0 };
   }
-  if (found.options.blocked) {
-    const blockedUntil = allowsFrom();
+
+  if (blocked) {
+    // Another override may follow this one, so the request may have to wait beyond its end.
+    const blockedUntil = overrides.allowsFrom(key, found, cost, chosen);
     const fixed = createBlocked(name, countedKey(key), {
-      retryMs: msUntil(blockedUntil),
-      leftMs: msUntil(found.untilUs),
+      retryMs: msBetween(nowUs, blockedUntil),
+      leftMs: msBetween(nowUs, found.untilUs),
       shadow: isShadow(chosen),
     });
     return { limits, fixed, override, laterMs: undefined, blockedUntil };
   }
-  const withoutOwnLimits = plan ? plans.get(plan)!.assigned : chosen;
-  const isUnmatched = found.options.limits !== undefined && overridden === withoutOwnLimits;
-  const retryMs = couldAllow(limits, cost) ? Number.POSITIVE_INFINITY : msUntil(allowsFrom());
-  const laterMs = Number.isFinite(retryMs) ? retryMs : undefined;
+
+  let laterMs: number | undefined;
+  if (!couldAllow(limits, cost)) {
+    const allowedFromUs = overrides.allowsFrom(key, found, cost, chosen);
+    if (Number.isFinite(allowedFromUs)) laterMs = msBetween(nowUs, allowedFromUs);
+  }
+
+  const beforeOwnLimits = plan ? plans.get(plan)!.assigned : chosen;
+  const isUnmatched = found.options.limits !== undefined && overridden === beforeOwnLimits;
   return { limits, fixed: undefined, override, laterMs, isUnmatched };
 }
 
+/** Whether the limits only report denials, and allow every request. All units of a policy agree on that. */
 export function isShadow({ policies }: LimitSet): boolean {
   return policies[0]!.shadow;
+}
+
+function msBetween(fromUs: number, toUs: number): number {
+  return Math.ceil((toUs - fromUs) / 1_000);
 }

@@ -1,48 +1,70 @@
-// Extends a reservation in time while its work runs.
+// Keeps a reservation from expiring while its work runs, by extending it several times in each ttl.
 
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { Timer } from "../../ports/timer.ts";
 
-/** Extensions per ttl, so that one failed call does not lose the reservation. */
+/** More than one, so that a single failed call does not lose the reservation. */
 const EXTENSIONS_PER_TTL = 3;
 
-/** Extends a reservation until the returned function is called. Aborts `lost` if it is lost, or its ttl has ended. */
+/**
+ * Extends a reservation until the returned function is called.
+ * @param lost is aborted if the store no longer holds the reservation, or if no extension succeeds for a whole ttl.
+ */
 export function keepAlive(
   limiter: Pick<Limiter, "extend">,
   timer: Timer,
   reservation: Reservation,
   lost: AbortController,
 ): () => void {
-  const ttlMs = Math.min(reservation.ttlMs, reservation.permitTtlMs || reservation.ttlMs);
-  // There is nothing to keep, for example because the key has no limit.
+  const ttlMs = shortestTtlMs(reservation);
+  // The reservation holds nothing, for example because its key is unlimited.
   if (ttlMs === 0) return () => {};
-  const pauseMs = Math.max(Math.floor(ttlMs / EXTENSIONS_PER_TTL), 1);
-  let stopped = false;
-  const lose = () =>
-    lost.abort(new Error(`the reservation "${reservation.id}" is not held any more`));
-  let cancelEnd = timer.after(ttlMs, lose);
-  let cancelPause = timer.after(pauseMs, extend);
-  function stop() {
-    stopped = true;
-    cancelPause();
-    cancelEnd();
-  }
-  async function extend() {
-    // The ttl counts from before the call, because the store restarts it before its answer arrives.
-    const cancelNext = timer.after(ttlMs, lose);
-    const held = await limiter.extend(reservation).catch(() => undefined);
-    if (stopped || held !== true) cancelNext();
-    if (stopped) return;
-    if (held === false) {
-      stop();
-      lose();
+
+  const intervalMs = Math.max(Math.floor(ttlMs / EXTENSIONS_PER_TTL), 1);
+  let isStopped = false;
+  let cancelExpiry = timer.after(ttlMs, reportLoss);
+  let cancelNextExtension = timer.after(intervalMs, extend);
+
+  async function extend(): Promise<void> {
+    // The store restarts the ttl before its answer arrives. To be safe, count the new ttl from before the call.
+    const cancelNewExpiry = timer.after(ttlMs, reportLoss);
+    const isHeld = await limiter.extend(reservation).catch(() => "unknown" as const);
+
+    if (isStopped) {
+      cancelNewExpiry();
       return;
     }
-    if (held === true) {
-      cancelEnd();
-      cancelEnd = cancelNext;
+    if (isHeld === false) {
+      cancelNewExpiry();
+      stop();
+      reportLoss();
+      return;
     }
-    cancelPause = timer.after(pauseMs, extend);
+
+    if (isHeld === true) {
+      cancelExpiry();
+      cancelExpiry = cancelNewExpiry;
+    } else {
+      // The call has failed, so the earlier expiry stays.
+      cancelNewExpiry();
+    }
+    cancelNextExtension = timer.after(intervalMs, extend);
   }
+
+  function stop(): void {
+    isStopped = true;
+    cancelNextExtension();
+    cancelExpiry();
+  }
+
+  function reportLoss(): void {
+    lost.abort(new Error(`the reservation "${reservation.id}" is not held any more`));
+  }
+
   return stop;
+}
+
+/** The permits of concurrency limits have a ttl of their own, which is 0 if there are none. */
+function shortestTtlMs({ ttlMs, permitTtlMs }: Reservation): number {
+  return permitTtlMs > 0 ? Math.min(ttlMs, permitTtlMs) : ttlMs;
 }

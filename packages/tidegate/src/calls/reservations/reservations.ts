@@ -1,8 +1,13 @@
-// reserve: takes units and permits, and holds them until they are settled. For costs that are known only later.
+// Limiter.reserve(), for work whose cost is known only afterwards. It takes an estimate of the units, and the permits
+// of concurrency limits, and holds both until the reservation is settled (settlements.ts).
+//
+// Our own callers pass hints, if a denial is not their last word:
+//
+//   waiter         a job of schedule(), which waits for its turn after any denial
+//   awaitsPermit   a middleware, which asks again shortly if only permits are lacking
+//
+// A part is one counter that the call touches: that of a policy, a unit and a key.
 
-import { isPermits } from "../../algorithms/dispatch.ts";
-import { findDeniedIndex } from "../../decisions/combine.ts";
-import { isCounted } from "../../decisions/decision.ts";
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../../limiter.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { type Policy, recordUs } from "../../policy/policy.ts";
@@ -11,29 +16,27 @@ import {
   rejectBareNumber,
   requestError,
   validateId,
-  type WaiterHint,
 } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { denies, hasOnlyPermits } from "../../ports/parts.ts";
-import type { CallPart, TakeWaiter } from "../../ports/store.ts";
+import type { CallPart } from "../../ports/store.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { untilAborted } from "../abort.ts";
 import type { CallContext } from "../call-context.ts";
-import { peekParts } from "../key-calls.ts";
 import { buildListDecision, lacksPermit, reportDecision } from "../lists/list-decision.ts";
 import { take } from "../lists/take.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { findDenyingStep } from "../waiting/forecast.ts";
-import { reserveQueuePositions, restMsOf } from "../waiting/queue-positions.ts";
-import { measureRoom } from "../waiting/room.ts";
-import type { WaiterAnswer } from "../waiting/waiter-answer.ts";
-import { extend, holds, settle } from "./settlements.ts";
+import { reserveQueuePositions } from "../waiting/queue-positions.ts";
+import { answerGivenUp, answerWaiter, type WaiterAnswer } from "../waiting/waiter-answer.ts";
+import {
+  buildEmptyReservation,
+  buildReservation,
+  copyRequests,
+  findPermitTtlUs,
+} from "./build-reservation.ts";
+import { extend, settle } from "./settlements.ts";
 
 const DEFAULT_TTL_MS = 60_000;
-const NOTHING_HELD = { ttlMs: 0, permitTtlMs: 0 };
-
-/** A waiter that competes with no other limiter or queue, and so needs no position in the store. */
-const ALONE: TakeWaiter = { id: "", waitedUs: 0, headStartUs: 0 };
 
 /** The calls for reservations, with the hints that `Limiter` does not show. */
 export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
@@ -44,25 +47,13 @@ export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
   ): Promise<WaiterAnswer>;
 }
 
-/** Returns a policy whose denials start no block. A running block still holds. */
-const withoutBlock = memoize((policy: Policy) => {
-  if (policy.blockUs === 0) return policy;
-  return { ...policy, blockUs: 0, identity: `${policy.identity} waits` };
-});
-
 export function createReservations(context: CallContext): Reservations {
-  const release = (held: Reservation) =>
-    held.ttlMs > 0 || held.permitTtlMs > 0 ? calls.settle(held, 0) : undefined;
   const calls: Reservations = {
     reserve: (requests, options, hints) =>
       context.calls.run<Reservation>("reserve", options, () => {
-        const reserved = reserve(createParts(context, requests, hints), options, hints);
-        const { id, signal } = options ?? {};
-        if (signal === undefined || id !== undefined) return reserved;
-        // After an abort, the caller never receives the new id, so only this call can end the reservation.
-        const answer = Promise.resolve(reserved);
-        untilAborted(answer, signal).catch(() => answer.then(release).catch(() => undefined));
-        return answer;
+        const answer = reserve(createParts(context, requests, hints), options, hints);
+        if (options?.signal === undefined || options.id !== undefined) return answer;
+        return releaseIfAborted(calls, Promise.resolve(answer), options.signal);
       }),
     settle: (held, used, options) =>
       context.calls.run("settle", options, () => settle(context, held, used)),
@@ -76,115 +67,90 @@ function reserve(
   options?: ReserveOptions,
   hints?: ReserveHints,
 ): Awaitable<Reservation> {
-  list.joinBlocks();
+  list.addUnitsForBlocks();
   const parts = list.isBlocked ? [] : list.parts;
+
+  // Under `blockFor`, a denial blocks the key. That must not happen to a caller who is going to ask again.
   const waiter = hints?.waiter;
   const awaitsPermit = hints?.awaitsPermit && parts.some(({ policy }) => policy.hasPermits);
-  const isBlockDue = awaitsPermit && parts.some(({ policy }) => policy.blockUs > 0);
-  if (waiter || isBlockDue) for (const part of parts) part.policy = withoutBlock(part.policy);
-  const fresh = options?.id === undefined;
-  const given = fresh ? hints?.newId : options?.id;
-  validateId(given);
-  const id = given ?? createSystemId();
-  if (waiter?.deniedBy !== undefined) return reportGivenUp(list, waiter, id);
-  const permitUs = permitTtlUs(parts);
-  const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
-  // A permit is its own record.
-  const record = parts.every(({ policy }) => hasOnlyPermits(policy))
-    ? undefined
-    : { id, ttlUs, fresh, holds: true };
-  const permit = permitUs > 0 ? id : undefined;
+  const defersBlock = awaitsPermit && parts.some(({ policy }) => policy.blockUs > 0);
+  if (waiter || defersBlock) {
+    for (const part of parts) part.policy = withoutBlockFor(part.policy);
+  }
+
+  // Only the caller's own id can have been used before. A client of the service may bring a new one as a hint.
+  const isNewId = options?.id === undefined;
+  const givenId = isNewId ? hints?.newId : options?.id;
+  validateId(givenId);
+  const id = givenId ?? createSystemId();
+  if (waiter?.deniedBy !== undefined) return answerGivenUp(list, waiter, id);
+
+  // The store records the units under the id, for the settlement. A permit is its own record.
+  const permitTtlUs = findPermitTtlUs(parts);
+  const ttlUs = readDurationUs("ttl", options?.ttl, Math.max(DEFAULT_TTL_MS, permitTtlUs / 1_000));
+  const needsRecord = !parts.every(({ policy }) => hasOnlyPermits(policy));
   const taken = take(parts, {
-    record,
-    permit,
-    freshPermit: given === undefined,
-    isOnce: fresh,
-    waiter:
-      waiter &&
-      (list.context.isShared || waiter.id ? reserveQueuePositions(list.requests, waiter) : ALONE),
+    record: needsRecord ? { id, ttlUs, fresh: isNewId, holds: true } : undefined,
+    permit: permitTtlUs > 0 ? id : undefined,
+    freshPermit: givenId === undefined,
+    isOnce: isNewId,
+    waiter: waiter && reserveQueuePositions(list, waiter),
   });
+
   return andThen(taken, (outcomes) => {
-    const denied = awaitsPermit ? parts.filter(denies) : [];
-    const requests = list.requests.map(({ request }) => ({ ...request }));
-    if (denied.length > 0 && denied.every(lacksPermit))
-      return { ...buildListDecision(list), id, requests, ...NOTHING_HELD, provisional: true };
-    // Another limit has denied, so the request is decided again with its `blockFor`.
-    if (denied.length > 0 && isBlockDue)
-      return reserve(
-        createParts(list.context, list.isList ? requests : requests[0]!, hints),
-        options,
-      ) as Reservation;
-    // A waiter's slot is nearly due. If it slept for the rest, its timeout could end meanwhile, and waste the slot.
-    for (const part of waiter ? parts : [])
-      if (part.decision?.delayMs) part.decision = { ...part.decision, delayMs: 0 };
-    // A list must keep its position at each key where it is the oldest.
-    const rests = waiter && parts.some(denies) && parts.filter(denies).every(isBehind);
-    const decision = reportDecision(list, waiter);
-    if (waiter && !decision.allowed) {
-      const step = findDenyingStep(list.requests[findDeniedIndex(decision)]!.parts, decision);
-      const rest = rests && { restMs: restMsOf(waiter, decision, list.context.random) };
-      return { ...decision, id, requests, ...NOTHING_HELD, ...step, ...rest };
+    if (awaitsPermit && lacksOnlyPermits(parts)) {
+      return { ...buildEmptyReservation(list, buildListDecision(list), id), provisional: true };
     }
-    const holding = decision.allowed ? parts.filter(holds) : [];
-    const leftUs = outcomes.reduce(
-      (min, { held }) => Math.min(min, held?.leftUs ?? min),
-      permitTtlUs(holding),
-    );
-    const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
-    const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
-    const reservation = { ...decision, id, requests, ttlMs, permitTtlMs };
+    if (defersBlock && parts.some(denies)) {
+      // Another limit has denied, which is final. Decide again without the hint, so that `blockFor` applies.
+      return reserve(recreateParts(list, hints), options) as Reservation;
+    }
 
-    // A waiter without an id has a limiter to itself, which answers at once. Its queue gains nothing from the room.
-    if (!waiter?.id) return reservation;
-    return { ...reservation, room: list.requests.map(({ parts }) => measureRoom(parts)) };
+    const terms = { id, recordTtlUs: needsRecord ? ttlUs : undefined };
+    if (waiter) return answerWaiter(list, waiter, terms, outcomes);
+    return buildReservation(list, reportDecision(list), terms, outcomes);
   });
 }
 
-/** Reports the denial of a job that gave up behind others. It only reads, because a take could overtake them. */
-async function reportGivenUp(list: PartList, waiter: WaiterHint, id: string): Promise<Reservation> {
-  const { deniedBy, turnMs = 0 } = waiter;
-  await peekParts(list.parts);
-  const part =
-    list.parts.find(({ policy }) => policy.limitNames.includes(deniedBy!)) ?? list.parts[0];
-  if (part?.decision && isCounted(part.decision)) {
-    const { limits, ...peeked } = part.decision;
-    const { name = peeked.limitName, ...numbers } =
-      limits?.find((limit) => limit.name === deniedBy) ?? {};
-    const retryAfterMs = Math.min(Math.max(Math.ceil(turnMs), 1), Number.MAX_SAFE_INTEGER);
-    part.decision = {
-      ...peeked,
-      ...numbers,
-      limitName: name,
-      allowed: false,
-      delayMs: 0,
-      retryAfterMs,
-    };
-  }
-  const decision = reportDecision(list, waiter);
-  const requests = list.requests.map(({ request }) => ({ ...request }));
-  return { ...decision, id, requests, ...NOTHING_HELD };
+/** Returns a policy whose denials start no block. A running block still holds. */
+const withoutBlockFor = memoize((policy: Policy) => {
+  if (policy.blockUs === 0) return policy;
+  return { ...policy, blockUs: 0, identity: `${policy.identity} waits` };
+});
+
+function lacksOnlyPermits(parts: readonly CallPart[]): boolean {
+  const denied = parts.filter(denies);
+  return denied.length > 0 && denied.every(({ policy, decision }) => lacksPermit(policy, decision));
 }
 
-const isBehind = ({ decision }: CallPart) => "isBehind" in decision!;
-
-/** Returns the shortest ttl of the permits that parts take, in microseconds; 0 if they take none. */
-function permitTtlUs(parts: readonly CallPart[]): number {
-  let min = 0;
-  for (const { policy, cost } of parts) {
-    if (!policy.hasPermits || cost === 0) continue;
-    for (const limit of policy.limits)
-      if (isPermits(limit)) min = Math.min(min || limit.windowUs, limit.windowUs);
-  }
-  return min;
+function recreateParts(list: PartList, hints: ReserveHints | undefined): PartList {
+  const requests = copyRequests(list);
+  return createParts(list.context, list.isList ? requests : requests[0]!, hints);
 }
 
-/** Reads a duration of a call, in microseconds. */
-export function readTtl(ttl: unknown, standardMs: number, field = "ttl"): number {
-  rejectBareNumber(field, ttl);
+/** After an abort, the caller never receives the id that we have generated. So only we can end the reservation. */
+function releaseIfAborted(
+  calls: Reservations,
+  answer: Promise<Reservation>,
+  signal: AbortSignal,
+): Promise<Reservation> {
+  const release = (reservation: Reservation) => {
+    const holdsAnything = reservation.ttlMs > 0 || reservation.permitTtlMs > 0;
+    return holdsAnything ? calls.settle(reservation, 0) : undefined;
+  };
+
+  // Nobody awaits the release, so its errors are dropped. The reservation then expires by itself.
+  untilAborted(answer, signal).catch(() => answer.then(release).catch(() => undefined));
+  return answer;
+}
+
+/** Parses a duration among the options of a call, such as "30s". */
+export function readDurationUs(field: string, duration: unknown, defaultMs: number): number {
+  rejectBareNumber(field, duration);
 
   try {
-    return recordUs(field, ttl, standardMs);
+    return recordUs(field, duration, defaultMs);
   } catch {
-    throw requestError(field, 'a duration such as "30s", of at most 1d', ttl);
+    throw requestError(field, 'a duration such as "30s", of at most 1d', duration);
   }
 }

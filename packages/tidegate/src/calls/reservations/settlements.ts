@@ -1,6 +1,10 @@
-// settle and extend: the calls that change a reservation.
+// Limiter.settle() and extend(): the calls that change a reservation. `settle` replaces its estimate by the true cost,
+// and releases its permits. `extend` restarts its ttl.
+//
+// The limiter keeps nothing about a reservation. Both calls rebuild its parts (one counter for each policy, unit and
+// key) from its requests, under the limits that are in force now. Those may have changed since it was taken.
 
-import { isCounted } from "../../decisions/decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
 import type { CheckRequest, Cost, Held, Reservation, Settlement, Used } from "../../limiter.ts";
 import { costOf, unitsOf } from "../../policy/limit-set.ts";
@@ -13,120 +17,154 @@ import {
   validateUnits,
 } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
-import type { CallPart, Group, Outcome } from "../../ports/store.ts";
+import type { CallPart, Outcome } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
 import type { CallContext } from "../call-context.ts";
-import { runAll, splitIntoGroups } from "../lists/groups.ts";
+import { runInGroups, splitIntoGroups } from "../lists/groups.ts";
 import { buildListDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { type Resolved, rejectMisspelt } from "../requests/resolve-request.ts";
+import { rejectMisspeltUnit } from "../requests/resolve-request.ts";
+import { wasCharged } from "./build-reservation.ts";
 
-/** The fields of a reservation that stores need besides its parts. */
-type HeldId = Pick<Held, "id" | "ttlMs"> & { readonly permitTtlMs?: number };
+/** The caller passes a whole reservation, or only its id with its requests. */
+type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;
 
 export function settle(context: CallContext, held: Held, used: Used): Awaitable<Settlement> {
-  const list = heldList(context, held);
+  const list = rebuildParts(context, held);
   validateUsed(list, used);
-  // A permit may be held under a unit that is no longer in force.
-  if (held.ttlMs !== 0) for (const request of list.requests) list.addOtherUnits(request);
+
+  // A ttl of 0 means that nothing is held. Otherwise, a permit may be held under a unit that is no longer in force.
+  if (held.ttlMs !== 0) {
+    for (const request of list.requests) list.addOtherUnits(request);
+  }
   applyUsed(list, used);
-  // The resender may call this again.
+
+  // If the store is unavailable, the resender calls this again later.
   const send = () =>
-    andThen(change("settle", list, held), (outcomes) => {
+    andThen(sendCommand("settle", list, held), (outcomes) => {
       const settled = outcomes.some(({ done }) => done) || isUnlimited(list);
       const decision = buildListDecision(list);
-      reportCrossed(list.context.telemetry, decision);
+      reportCrossed(context.telemetry, decision);
       return { ...decision, settled, pending: false };
     });
-  return context.resender.settle(held, send, () => {
-    for (const part of list.parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
-    return buildListDecision(list);
-  });
+  return context.resender.settle(held, send, () => failOpen(list));
 }
 
 export function extend(context: CallContext, held: Held): Awaitable<boolean> {
-  const list = heldList(context, held);
-  if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
-  // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
-  const isNeeded = ({ target, parts }: Resolved, index: number) => {
-    const decision = (held as Partial<Reservation>).parts?.[index];
-    return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
-  };
-  const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
-  return andThen(change("extend", list, held), (outcomes) => {
+  const list = rebuildParts(context, held);
+  if (list.isBlocked) return false;
+  if (isUnlimited(list)) return true;
+
+  const holding = findHoldingParts(list, held);
+  return andThen(sendCommand("extend", list, held), (outcomes) => {
+    // There is an outcome for each store or Cluster slot. Those in which nothing is held do not matter.
     const groups = splitIntoGroups(list.parts);
     return outcomes.every(
-      ({ done }, index) =>
-        done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
+      ({ done }, index) => done || !groups[index]!.some((part) => holding.has(part)),
     );
   });
 }
 
-function change(
-  kind: "settle" | "extend",
-  { parts }: PartList,
-  { id, ttlMs, permitTtlMs = -1 }: HeldId,
-): Awaitable<Outcome[]> {
-  const hasNoRecord = ttlMs === permitTtlMs;
-  const commandOf = (group: Group) => ({ kind, parts: group, id, hasNoRecord });
-  if (parts.length === 0) return [];
-  return runAll(parts, commandOf);
-}
-
-/** Validates a reservation, and returns its parts under the limits that are in force now. */
-function heldList(context: CallContext, held: Held): PartList {
-  if (typeof held !== "object" || held === null)
+/** Validates a reservation, and returns its parts. */
+function rebuildParts(context: CallContext, held: Held): PartList {
+  if (typeof held !== "object" || held === null) {
     throw requestError("request", "a reservation, or its id with its request", held);
-  if (held.id === undefined) throw requestError("id", "the id of the reservation", held.id);
+  }
+  if (held.id === undefined) {
+    throw requestError("id", "the id of the reservation", held.id);
+  }
   validateId(held.id);
-  // Since the units were taken, a reload may have removed a plan, and an override may have begun.
-  const current = (request: CheckRequest) =>
-    typeof request?.plan !== "string" || context.entryOf(request.policy).plans.has(request.plan)
-      ? request
-      : { ...request, plan: undefined };
-  const requests = requestsOf(held);
-  const known = isList(requests) ? requests.map(current) : current(requests);
-  return createParts(context, known, { withFixed: held.ttlMs !== 0 });
+
+  const reserved = requestsOf(held);
+  const requests = isList(reserved)
+    ? reserved.map((request) => withoutRemovedPlan(context, request))
+    : withoutRemovedPlan(context, reserved);
+
+  // An override may have blocked a key or made it unlimited since. It still needs parts for the units that it took.
+  return createParts(context, requests, { withFixed: held.ttlMs !== 0 });
 }
 
-/** A key without a limit holds any reservation. */
+/** A reload may have removed the request's plan. The policy's own limits then apply. */
+function withoutRemovedPlan(context: CallContext, request: CheckRequest): CheckRequest {
+  if (typeof request?.plan !== "string") return request;
+
+  const { plans } = context.entryOf(request.policy);
+  return plans.has(request.plan) ? request : { ...request, plan: undefined };
+}
+
+/** Whether overrides make all keys unlimited. Any reservation then counts as held. */
 function isUnlimited({ requests }: PartList): boolean {
   return requests.every(({ target }) => target.fixed?.allowed === true);
 }
 
+/** A request holds nothing if an override decides it, in shadow mode, or if its store did not answer. */
+function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<CallPart> {
+  const holding = requests.filter(({ target, parts }, index) => {
+    if (target.fixed || parts[0]!.policy.shadow) return false;
+
+    const decision = held.parts?.[index];
+    return !decision || wasCharged(decision);
+  });
+  return new Set(holding.flatMap(({ parts }) => parts).filter(({ cost }) => cost > 0));
+}
+
+function sendCommand(
+  kind: "settle" | "extend",
+  { parts }: PartList,
+  { id, ttlMs, permitTtlMs = -1 }: MaybeReservation,
+): Awaitable<Outcome[]> {
+  if (parts.length === 0) return [];
+
+  // A reservation of permits alone has no record in the store, and reports their ttl as its own. The default of -1
+  // keeps two missing ttls from being equal.
+  const hasNoRecord = ttlMs === permitTtlMs;
+  return runInGroups(parts, (group) => ({ kind, parts: group, id, hasNoRecord }));
+}
+
+/** Returns the decision of a settlement that has no answer, with the numbers of unused keys. */
+function failOpen(list: PartList): Decision {
+  const decisions = new Map(
+    list.parts.map((part) => [part, createFailOpen(part.policy, part.key, 0, 0)]),
+  );
+  return buildListDecision(list, decisions);
+}
+
 function validateUsed({ requests }: PartList, used: Used): void {
-  if (!Array.isArray(used)) {
+  if (!isList(used)) {
     if (used !== undefined) validateCost(used, "used");
-    // One cost for several requests has the units of them all.
-    if (requests.length === 1) rejectMisspelt(requests[0]!, used as Cost | undefined, "used");
+    // One cost for several requests has the units of them all, so an unknown unit proves nothing there.
+    if (requests.length === 1) rejectMisspeltUnit(requests[0]!, used, "used");
     return;
   }
-  if (used.length !== requests.length)
+
+  if (used.length !== requests.length) {
     throw requestError("used", `one cost, or a list of ${requests.length}`, used);
+  }
   for (const [index, cost] of used.entries()) {
     if (cost !== undefined) validateCost(cost, ["used", index]);
-    rejectMisspelt(requests[index]!, cost, "used");
+    rejectMisspeltUnit(requests[index]!, cost, "used");
   }
 }
 
-/** Sets `used` in the parts whose true cost is given. */
+/**
+ * Sets `used` in each part whose true cost is given. If several requests share a part, it gets their sum, in which a
+ * request without a true cost counts with its estimate.
+ */
 function applyUsed({ requests }: PartList, used: Used): void {
   const sums = new Map<CallPart, number>();
+
   for (const [index, { request, parts }] of requests.entries()) {
-    const cost: Cost | undefined = Array.isArray(used) ? used[index] : used;
+    const trueCost: Cost | undefined = isList(used) ? used[index] : used;
     for (const part of parts) {
-      const units = cost === undefined ? undefined : unitsOf(part.policy, cost);
-      // Several requests may share the part. Those without a true cost keep their estimate.
-      const sum = (sums.get(part) ?? 0) + (units ?? costOf(part.policy, request.cost));
+      const trueUnits = trueCost === undefined ? undefined : unitsOf(part.policy, trueCost);
+      const sum = (sums.get(part) ?? 0) + (trueUnits ?? costOf(part.policy, request.cost));
       sums.set(part, sum);
-      if (units === undefined && part.used === undefined) continue;
-      validateUnits(sum, "used");
-      part.used = sum;
+
+      const hasTrueCost = trueUnits !== undefined || part.used !== undefined;
+      if (hasTrueCost) {
+        validateUnits(sum, "used");
+        part.used = sum;
+      }
     }
   }
-}
-
-/** Whether an allowed part was counted. */
-export function holds({ decision }: Pick<CallPart, "decision">): boolean {
-  return decision !== undefined && isCounted(decision) && !decision.shadow;
 }

@@ -1,33 +1,53 @@
-// Reads the usage of many keys in batches. It needs only the read of one key, so the client of the service shares it.
+// Lets Limiter.usage() read thousands of keys without holding up checks. The client of the service shares this code.
 
 import type { CallOptions, KeyRequest } from "../../limiter.ts";
 import { isList, validateRequests } from "../../policy/request.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { runCall } from "../abort.ts";
 
-const BATCH = 100;
+/** The number of keys that are read at once. */
+const BATCH_SIZE = 100;
+
+type Read<Result> = () => Promise<Result>;
 
 /**
- * Returns a call for one request or a list. Other work runs between two batches.
- * @param prepare validates a request, and returns its read.
+ * Returns a call that reads one key, or a list of them in batches. Other work runs between two batches.
+ * @param prepare validates a request, and returns a function that reads its key.
  */
 export function createReadAll<Result>(
   scheduler: Scheduler,
-  prepare: (request: KeyRequest) => () => Promise<Result>,
+  prepare: (request: KeyRequest) => Read<Result>,
 ) {
   async function readList(requests: readonly KeyRequest[], signal?: AbortSignal) {
     const results: Result[] = [];
-    for (let from = 0; from < requests.length; from += BATCH) {
-      if (from > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));
+    for (let start = 0; start < requests.length; start += BATCH_SIZE) {
+      if (start > 0) await new Promise<void>((resolve) => scheduler.afterTick(resolve));
       signal?.throwIfAborted();
-      const reads: (() => Promise<Result>)[] = [];
-      validateRequests(requests, (request) => reads.push(prepare(request)), from, from + BATCH);
-      results.push(...(await Promise.all(reads.map((read) => read()))));
+
+      const reads = prepareBatch(requests, start);
+      const batchResults = await Promise.all(reads.map((read) => read()));
+      results.push(...batchResults);
     }
     return results;
   }
-  return (requests: KeyRequest | readonly KeyRequest[], options?: CallOptions) =>
-    runCall<Result | Result[]>("usage", options, () =>
-      isList(requests) ? readList(requests, options?.signal) : prepare(requests)(),
+
+  function prepareBatch(requests: readonly KeyRequest[], start: number): Read<Result>[] {
+    // validateRequests() adds the index of an invalid request to its error.
+    const reads: Read<Result>[] = [];
+    validateRequests(
+      requests,
+      (request) => reads.push(prepare(request)),
+      start,
+      start + BATCH_SIZE,
     );
+    return reads;
+  }
+
+  return (requests: KeyRequest | readonly KeyRequest[], options?: CallOptions) =>
+    runCall<Result | Result[]>("usage", options, () => {
+      if (isList(requests)) return readList(requests, options?.signal);
+
+      const read = prepare(requests);
+      return read();
+    });
 }

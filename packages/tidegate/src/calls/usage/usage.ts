@@ -1,11 +1,15 @@
-// Reads the usage of a key. If the request chooses no plan or limits, those of the key's last charge apply.
+// Reads the usage of one key. The key has a counter, or part, for each unit of its limits.
 //
-// A store keeps that choice beside the counts, and each store deletes expired counts at another moment. So a choice
-// applies only while its limits, or the policy's own, have units in use. All stores then give the same answer.
+// A caller often has only the key, and not its plan. So a store keeps the "choice" of the key's last charge beside each
+// count: its plan, or the limits that the request brought. If the caller chooses nothing, we read the key under that.
+//
+// Each store deletes expired counts at another moment, and the choice with them. So a choice applies only while its
+// limits, or the policy's own, still have a count. All stores then give the same answer.
 
 import { formatInstant } from "../../algorithms/state/state.ts";
+import type { LimitUsage } from "../../decisions/usage.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../../limiter.ts";
-import { inOrderOf } from "../../policy/limit-set.ts";
+import { inOrderOf, type LimitSet } from "../../policy/limit-set.ts";
 import { readChoice } from "../../policy/plans.ts";
 import { requestError } from "../../policy/request.ts";
 import { isOnCredit } from "../../ports/parts.ts";
@@ -13,55 +17,50 @@ import type { CallPart, PartUsage } from "../../ports/store.ts";
 import { contextOf } from "../call-context.ts";
 import { describePolicy } from "../requests/describe-policy.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
+import type { PolicyEntry } from "../requests/policy-entry.ts";
 
 interface PartReading extends PartUsage {
   readonly part: CallPart;
   readonly isBlocked: boolean;
 }
 
-/** A list of one request, with the usage of its parts. */
 interface KeyReading {
+  /** The one request, under the limits that apply. */
   readonly list: PartList;
   readonly readings: readonly PartReading[];
 }
 
+/** See Limiter.usage(). `asked` has one request. */
 export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { list, readings } = await readKey(asked);
   const { entry, key, target, parts } = list.requests[0]!;
-  if (isOnCredit(parts)) {
-    const expected = `a policy that counts every unit, but "${entry.coordination}" allows these limits on credit`;
-    const remedy =
-      entry.coordination === "gossip"
-        ? "use peek for an estimate, or leave maxOvershoot out"
-        : 'use peek for an estimate, or coordination "central"; for a quota, pass its plan';
-    throw requestError("policy", expected, entry.name, remedy);
-  }
+  if (isOnCredit(parts)) throw onCreditError(entry);
+
+  // If an override blocks the key or makes it unlimited, `fixed` is its decision. A block has a limit of 0.
   const { fixed, limits } = target;
-  const withoutGrants = limits.withoutGrants && describePolicy(limits.withoutGrants).limits;
-  const usages = readings
-    .flatMap((reading) => reading.limits)
-    .map((usage) => {
-      const base = withoutGrants?.find(({ name }) => name === usage.name) ?? usage;
-      return usage.limit > base.limit ? { ...usage, granted: usage.limit - base.limit } : usage;
-    });
-  const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
-  const until = Math.max(
-    target.blockedUntil ?? 0,
-    ...readings.map(({ blockedUntil }) => blockedUntil),
+  const isUnlimited = fixed !== undefined && fixed.limit > 0;
+  const usages = withGranted(
+    readings.flatMap((reading) => reading.limits),
+    limits,
   );
+
+  const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
+  const blockEnds = readings.map(({ blockedUntil }) => blockedUntil);
+  const blockEndUs = Math.max(target.blockedUntil ?? 0, ...blockEnds);
+
   return {
     policy: entry.name,
     key,
     ...(limits.plan !== undefined && { plan: limits.plan }),
-    limits: fixed?.limit ? [] : inOrderOf(limits, usages),
+    limits: isUnlimited ? [] : inOrderOf(limits, usages),
     blocked,
-    ...(blocked && Number.isFinite(until) && { blockedUntil: formatInstant(until) }),
+    ...(blocked && Number.isFinite(blockEndUs) && { blockedUntil: formatInstant(blockEndUs) }),
     source: readings[0]?.source ?? "local",
   };
 }
 
 /**
- * Returns the plan or the limits under which `usage` would read a key, for the service's `explain`.
+ * Returns the plan or the limits under which `usage` would read a key, for the service.
  * @throws TidegateError as `usage`.
  */
 export async function rememberedChoice(
@@ -73,66 +72,95 @@ export async function rememberedChoice(
   return { plan, limits };
 }
 
+/** Reads a key under the choice of its request or, if that has none, under the choice of its last charge. */
 export async function readKey(list: PartList): Promise<KeyReading> {
   const resolved = list.requests[0]!;
-  const { request } = resolved;
+  const { plan, limits } = resolved.request;
   const readings = await readParts(resolved.parts);
   const asAsked = { list, readings };
-  if (request.plan !== undefined || request.limits !== undefined) return asAsked;
+  if (plan !== undefined || limits !== undefined) return asAsked;
 
-  const remembered = await readUnderChoice(list, readings);
+  const remembered = await readUnderStoredChoice(list, readings);
   if (remembered !== undefined) return remembered;
   if (readings.some(isInUse)) return asAsked;
 
-  // A plan may count only in units that the policy's own limits lack.
+  // The key seems unused. But its plan may count only in units that the policy's own limits lack.
   list.addOtherUnits(resolved);
-  const others = await readParts(list.parts.slice(readings.length));
-  return (await readUnderChoice(list, others)) ?? asAsked;
+  const otherReadings = await readParts(list.parts.slice(readings.length));
+  return (await readUnderStoredChoice(list, otherReadings)) ?? asAsked;
 }
 
-/** Reads the key again, under the first choice whose part still has a count. */
-async function readUnderChoice(
+/** Reads the key again, under the first stored choice whose part still has a count. */
+async function readUnderStoredChoice(
   asked: PartList,
-  found: readonly PartReading[],
+  firstReadings: readonly PartReading[],
 ): Promise<KeyReading | undefined> {
-  for (const first of found) {
-    const { part, chosen } = first;
-    const list = chosen === "" ? undefined : withChoice(asked, chosen);
+  for (const first of firstReadings) {
+    const list = withChoice(asked, first.chosen);
     if (list === undefined) continue;
+
     const readings = await readParts(list.parts);
-    const same = readings.find((reading) => reading.part.policy.name === part.policy.name);
-    // After an upgrade, only the count of the policy's own limits may be left.
-    if (hasCount(first) || (same && hasCount(same))) return { list, readings };
+    const second = readings.find(({ part }) => part.policy.name === first.part.policy.name);
+
+    // Either reading may show the count. After an upgrade, only that of the policy's own limits may be left.
+    const isCurrent = hasCount(first) || (second !== undefined && hasCount(second));
+    if (isCurrent) return { list, readings };
   }
   return undefined;
 }
 
-/** Returns undefined if the plan no longer exists, or the limits no longer fit the policy. */
+/** Returns undefined if nothing was chosen, or if the choice is no longer valid. */
 function withChoice({ context, requests }: PartList, choice: string): PartList | undefined {
+  if (choice === "") return undefined;
+
   try {
-    return createParts(
-      context,
-      { ...requests[0]!.request, ...readChoice(choice) },
-      { withFixed: true },
-    );
+    const request = { ...requests[0]!.request, ...readChoice(choice) };
+    return createParts(context, request, { withFixed: true });
   } catch {
+    // The plan has been removed, or the limits no longer fit the policy.
     return undefined;
   }
 }
 
 function readParts(parts: readonly CallPart[]): Promise<PartReading[]> {
-  const read = async (part: CallPart) => {
-    const { store, policy, key } = part;
-    const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
-    return { ...usage!, part, isBlocked: !decision.allowed };
-  };
-  return Promise.all(parts.map(read));
+  return Promise.all(parts.map(readPart));
+}
+
+async function readPart(part: CallPart): Promise<PartReading> {
+  const { store, policy, key } = part;
+  const { usage, decision } = await store.run({ kind: "usage", part: { policy, key, cost: 0 } });
+
+  // Only a block denies a cost of 0.
+  return { ...usage!, part, isBlocked: !decision.allowed };
 }
 
 function isInUse({ limits }: PartReading): boolean {
   return limits.some(({ used, held }) => used + held > 0);
 }
 
+/** Like isInUse(), but the total of the previous period counts too. */
 function hasCount(reading: PartReading): boolean {
   return isInUse(reading) || reading.limits.some(({ previous }) => previous);
+}
+
+/** Adds to each limit the extra units by which grants have raised it. */
+function withGranted(usages: LimitUsage[], { withoutGrants }: LimitSet): LimitUsage[] {
+  if (withoutGrants === undefined) return usages;
+
+  const baseLimits = describePolicy(withoutGrants).limits;
+  return usages.map((usage) => {
+    const base = baseLimits.find(({ name }) => name === usage.name) ?? usage;
+    const granted = usage.limit - base.limit;
+    return granted > 0 ? { ...usage, granted } : usage;
+  });
+}
+
+/** Nodes may allow units on credit before they report them, so no store has the exact count. */
+function onCreditError({ name, coordination }: PolicyEntry): Error {
+  const expected = `a policy that counts every unit, but "${coordination}" allows these limits on credit`;
+  const remedy =
+    coordination === "gossip"
+      ? "use peek for an estimate, or leave maxOvershoot out"
+      : 'use peek for an estimate, or coordination "central"; for a quota, pass its plan';
+  return requestError("policy", expected, name, remedy);
 }

@@ -1,23 +1,67 @@
-// Finds the jobs of a wait queue whose turn lies beyond their `maxWait`. The forecast is a lower bound, provided that
-// the jobs ahead run and spend their cost. See docs/design/waiting.md.
+// Forecasts when the jobs of a wait queue can start, so that a job whose turn lies beyond its `maxWait` gives up at
+// once. The forecast is a lower bound, provided that the jobs ahead run and spend their cost.
+//
+// For example, a window allows 10 jobs a minute, and the first job of the queue can start in 20 s. Then jobs 1 to 10
+// start in 20 s at best, jobs 11 to 20 in 80 s, and so on. See docs/design/waiting.md.
 
 import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { CallPart } from "../../ports/store.ts";
 
-/** Once the first job has started, its limit lets at most `stepUnits` more units pass every `stepUs`. */
+/** The rate of a limit: it lets at most `stepUnits` units pass every `stepUs`. Both are absent if that is unknown. */
 export interface Step {
   readonly stepUnits?: number | undefined;
   readonly stepUs?: number | undefined;
 }
 
-/** Returns the step of the limit that has denied one of these parts, if its units return at a known rate. */
+export class Forecast {
+  readonly #firstDueUs: number;
+  readonly #firstCost: number;
+  readonly #step: Step;
+  /**
+   * The total cost of the jobs so far, for each combination of keys. Only jobs with the same keys are sure to go
+   * first: a job with other keys may wait for those, and be overtaken.
+   */
+  readonly #unitsAhead = new Map<string, number>();
+
+  /** @param first when the first job of the queue can start, and its cost. */
+  constructor(first: { dueUs: number; cost: number }, step: Step) {
+    this.#firstDueUs = first.dueUs;
+    this.#firstCost = first.cost;
+    this.#step = step;
+  }
+
+  /** Adds the next job of the queue, and returns its earliest start. `names` stand for the keys that the job needs. */
+  add(job: { names: readonly string[]; untilUs: number }, cost: number): number {
+    const { stepUnits = 1, stepUs = 0 } = this.#step;
+    const keys = job.names.join("\n");
+    const unitsAhead = this.#unitsAhead.get(keys) ?? 0;
+
+    // The first job is due once a bucket has collected its cost. A cheaper job needs that much less time.
+    const saving = Math.max(this.#firstCost - cost, 0);
+    const unitsToWaitFor = Math.max(unitsAhead - saving, 0);
+    const turnUs = this.#firstDueUs + stepUs * Math.floor(unitsToWaitFor / stepUnits);
+
+    // A job that cannot wait so long gives up, and delays nobody.
+    if (turnUs <= job.untilUs) this.#unitsAhead.set(keys, unitsAhead + cost);
+    return turnUs;
+  }
+}
+
+/**
+ * Returns the rate of the limit that has denied a request, if its units return at a known rate.
+ * @param parts the request's counters, one for each unit.
+ */
 export function findDenyingStep(parts: readonly CallPart[], denial: Decision): Step | undefined {
-  // A cost in a named unit is usually an estimate, and much of it comes back.
+  if (denial.onlyHeld || !isCounted(denial)) return undefined;
+
+  // A cost in a named unit, such as tokens, is usually an estimate, and much of it comes back.
   const part = parts.find(({ policy }) => policy.unit === undefined);
   const limit = part?.policy.limits[part.policy.limitNames.indexOf(denial.limitName)];
-  if (!part || !limit || denial.onlyHeld || !isCounted(denial)) return undefined;
-  // The limit has room, and the job only yields to another process.
+  if (part === undefined || limit === undefined) return undefined;
+
+  // If the limit has room, the job only yields to another process. A leaky bucket denies a waiter even with room.
   if (limit.algorithm !== "leaky-bucket" && denial.remaining >= part.cost) return undefined;
+
   switch (limit.algorithm) {
     case "concurrency":
       return undefined;
@@ -26,32 +70,5 @@ export function findDenyingStep(parts: readonly CallPart[], denial: Decision): S
       return { stepUnits: 1, stepUs: limit.wholeUs };
     default:
       return { stepUnits: limit.limit, stepUs: limit.windowUs };
-  }
-}
-
-export class Forecast {
-  readonly #firstUs: number;
-  readonly #firstCost: number;
-  readonly #step: Step;
-  /** The units ahead, by the keys of a job. A job with other keys may wait for those, and let this one pass. */
-  readonly #units = new Map<string, number>();
-
-  /** @param first when the first job of the queue can start, and its cost. */
-  constructor(first: { dueUs: number; cost: number }, step: Step) {
-    this.#firstUs = first.dueUs;
-    this.#firstCost = first.cost;
-    this.#step = step;
-  }
-
-  /** Returns the earliest start of the next job of the queue, and counts the job if it can wait until then. */
-  add({ names, untilUs }: { names: readonly string[]; untilUs: number }, cost: number): number {
-    const { stepUnits = 1, stepUs = 0 } = this.#step;
-    const keys = names.join("\n");
-    const ahead = this.#units.get(keys) ?? 0;
-    // Under a token bucket, a job waits for its own cost, and the first one has already done so.
-    const units = Math.max(ahead - Math.max(this.#firstCost - cost, 0), 0);
-    const turnUs = this.#firstUs + stepUs * Math.floor(units / stepUnits);
-    if (turnUs <= untilUs) this.#units.set(keys, ahead + cost);
-    return turnUs;
   }
 }

@@ -1,20 +1,32 @@
-// Waiting is no denial: the telemetry receives the decision that ends a wait, and not those before it.
+// A job in schedule() calls `reserve` again and again, so most of its denials are not final. The job and `reserve` both
+// use this rule to tell which denial ends the wait. Normally, only that one is reported to the telemetry.
 
 import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { WaiterHint } from "../../policy/request.ts";
 
-/** Whether a waiter asks again after a decision. */
+/** Whether a waiting job asks again after this decision. */
 export function keepsWaiting(
   { allowed, retryAfterMs, onlyHeld }: Decision,
   { leftMs = Number.POSITIVE_INFINITY }: WaiterHint,
 ): boolean {
   if (allowed || retryAfterMs === null) return false;
-  return onlyHeld ? leftMs > 0 : leftMs >= retryAfterMs;
+
+  // Permits and held units may come back at any time, so `retryAfterMs` is only a hint for them.
+  if (onlyHeld) return leftMs > 0;
+  return leftMs >= retryAfterMs;
 }
 
-/** Whether a decision goes to the telemetry. A wait must hide neither a threshold, nor an outage or overload. */
+/** Whether a decision goes to the telemetry. */
 export function isReported(decision: Decision, waiter: WaiterHint | undefined): boolean {
-  if (waiter?.deniedBy !== undefined) return !decision.allowed;
-  if (waiter === undefined || !keepsWaiting(decision, waiter)) return true;
-  return decision.crossed !== undefined || (!isCounted(decision) && waiter.deniedMs === undefined);
+  if (waiter === undefined) return true;
+
+  // A job that has given up takes nothing, so it must never be counted as allowed.
+  const hasGivenUp = waiter.deniedBy !== undefined;
+  if (hasGivenUp) return !decision.allowed;
+
+  if (!keepsWaiting(decision, waiter)) return true;
+
+  // The job waits on. That must hide neither a crossed threshold, nor an outage or overload at its first denial.
+  const isFirstDenial = waiter.deniedMs === undefined;
+  return decision.crossed !== undefined || (isFirstDenial && !isCounted(decision));
 }

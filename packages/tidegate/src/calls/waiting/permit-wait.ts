@@ -1,65 +1,66 @@
-// Lets a request wait briefly for a permit. A response leaves before its permit is back in the store, so a caller who
-// keeps a concurrency limit would otherwise be denied now and then. Middlewares and the service's `guard` use it.
+// Lets an incoming request wait briefly for a permit of a concurrency limit. Middlewares and the service's `guard` use
+// it.
+//
+// A response leaves before its permit is back in the store, so the client's next request may overtake the release.
+// Without this wait, a client that keeps to its limit would be denied now and then.
 
 import { findDeniedIndex } from "../../decisions/combine.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../../limiter.ts";
+import { getOrCreate } from "../../platform/collections.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import { type QueueHints, type ReserveHints, toRequestList } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
-/** In real time, whatever the limiter's timer is: the release is on its way through a network. */
+/** In real time, whatever the limiter's timer is, because the release is on its way through a network. */
 const PAUSES_MS = [3, 12, 30];
 
-/** A decision under the hint `awaitsPermit`. */
+/** Under the hint `awaitsPermit`, a denial for lack of permits is provisional: it is not reported, nor final. */
 type MaybeProvisional = Decision & { readonly provisional?: true };
 
-/** By key: the number of its requests that wait, and its limit. */
-const createWaiting = () => new Map<string, { count: number; limit: number }>();
-const waitingOf = memoize((_: Limiter) => createWaiting());
+/** schedule() with the last argument that `Limiter` does not show. */
+type HintedSchedule = (
+  requests: Requests,
+  work: Work<unknown>,
+  options: object,
+  hints: ReserveHints,
+) => Promise<Decision>;
 
-const nameOf = ({ policy, key }: CheckRequest) => `${policy}:${key}`;
+const waitingRequestsOf = memoize((_: Limiter) => new WaitingRequests());
 
 /**
- * Reserves by `ask`. If a concurrency limit denies that, asks again for up to 50 ms.
- * @param ask must call `leave` before it runs any work: a request that runs no longer counts as waiting.
+ * Reserves by calling `ask`. If only permits are lacking, it asks again, three times within about 50 ms.
+ * @param ask must call `stopWaiting` before it runs any work, because a running request no longer counts as waiting.
  */
 export async function awaitPermit<Result extends MaybeProvisional>(
   limiter: Limiter,
   requests: Requests,
-  ask: (hints?: ReserveHints, leave?: () => void) => Promise<Result>,
+  ask: (hints?: ReserveHints, stopWaiting?: () => void) => Promise<Result>,
 ): Promise<Result> {
-  // In a Worker, a request that is cancelled would stay counted.
-  const waiting = IS_WORKER ? createWaiting() : waitingOf(limiter);
-  // A caller who keeps the limit has no more requests in flight than that. So a flood is denied at once.
-  const isFull = (request: CheckRequest) => {
-    const queue = waiting.get(nameOf(request));
-    return queue !== undefined && queue.count >= queue.limit;
-  };
-  if (waiting.size > 0 && toRequestList(requests).some(isFull)) return ask();
+  // A Cloudflare Worker may cancel a request without notice, and it would stay counted. So requests share no counts.
+  const waiting = IS_WORKER ? new WaitingRequests() : waitingRequestsOf(limiter);
+  if (waiting.isAnyFull(requests)) return ask();
+
   let decision = await ask({ awaitsPermit: true });
   if (!decision.provisional) return decision;
-  const request = toRequestList(requests)[findDeniedIndex(decision)]!;
-  if (isFull(request)) return ask();
-  const queue = waiting.get(nameOf(request)) ?? { count: 0, limit: decision.limit };
-  waiting.set(nameOf(request), queue);
-  queue.count += 1;
-  let hasLeft = false;
-  const leave = () => {
-    if (hasLeft) return;
-    hasLeft = true;
-    queue.count -= 1;
-    if (queue.count === 0) waiting.delete(nameOf(request));
-  };
+
+  // Others may have begun to wait meanwhile. Asking without the hint gives a final decision.
+  const denied = toRequestList(requests)[findDeniedIndex(decision)]!;
+  if (waiting.isAnyFull(denied)) return ask();
+
+  const stopWaiting = waiting.add(denied, decision.limit);
   try {
-    for (let index = 0; decision.provisional; index += 1) {
-      await new Promise<void>((resolve) => systemTimer.after(PAUSES_MS[index]!, resolve));
-      decision = await ask({ awaitsPermit: index + 1 < PAUSES_MS.length }, leave);
+    for (const [index, pauseMs] of PAUSES_MS.entries()) {
+      await new Promise<void>((resolve) => systemTimer.after(pauseMs, resolve));
+
+      const isLastTry = index === PAUSES_MS.length - 1;
+      decision = await ask({ awaitsPermit: !isLastTry }, stopWaiting);
+      if (!decision.provisional) break;
     }
     return decision;
   } finally {
-    leave();
+    stopWaiting();
   }
 }
 
@@ -70,13 +71,49 @@ export function scheduleSoon(
   work: Work<unknown>,
   { signal, maxQueueMs }: Pick<ScheduleOptions, "signal"> & QueueHints,
 ): Promise<Decision> {
-  const schedule: (...all: [Requests, Work<unknown>, object, unknown]) => Promise<Decision> =
-    limiter.schedule.bind(limiter);
-  return awaitPermit(limiter, requests, (hints, leave) => {
-    const run: Work<unknown> = (...all) => {
-      leave?.();
-      return work(...all);
+  const schedule: HintedSchedule = limiter.schedule.bind(limiter);
+
+  return awaitPermit(limiter, requests, (hints, stopWaiting) => {
+    const run: Work<unknown> = (reservation, workSignal) => {
+      stopWaiting?.();
+      return work(reservation, workSignal);
     };
     return schedule(requests, run, { retry: false, signal }, { ...hints, maxQueueMs });
   });
+}
+
+/**
+ * Counts the waiting requests of each key. A client that keeps to its limit has no more requests in flight than that.
+ * So any further ones are a flood, and need not wait.
+ */
+class WaitingRequests {
+  readonly #byKey = new Map<string, { count: number; readonly limit: number }>();
+
+  isAnyFull(requests: Requests): boolean {
+    if (this.#byKey.size === 0) return false;
+
+    return toRequestList(requests).some((request) => {
+      const waiting = this.#byKey.get(nameOf(request));
+      return waiting !== undefined && waiting.count >= waiting.limit;
+    });
+  }
+
+  /** Counts a request until the returned function is first called. */
+  add(request: CheckRequest, limit: number): () => void {
+    const name = nameOf(request);
+    const waiting = getOrCreate(this.#byKey, name, () => ({ count: 0, limit }));
+    waiting.count += 1;
+
+    let isCounted = true;
+    return () => {
+      if (!isCounted) return;
+      isCounted = false;
+      waiting.count -= 1;
+      if (waiting.count === 0) this.#byKey.delete(name);
+    };
+  }
+}
+
+function nameOf({ policy, key }: CheckRequest): string {
+  return `${policy}:${key}`;
 }

@@ -1,24 +1,29 @@
-// A job waits only behind jobs under the same limits. So a key has a wait queue for each plan or list of limits, and
-// for each combination of units. The queues of one plan take turns through the store, as processes do.
+// Names the wait queue of a request in schedule().
+//
+// A job waits only behind jobs under the same limits. So a key has a queue for each plan or list of limits, and for
+// each combination of units. For example, a request for tokens under the plan "pro" waits in:
+//
+//   chat:user-42\n["pro","tokens"]
 
 import { stringifyLimits } from "../../policy/plans.ts";
 import { type CheckRequest, validateKey } from "../../policy/request.ts";
 
-/** Returns "policy:key", and the terms of the request on a further line. */
 export function queueNameOf(request: CheckRequest): string {
   const { policy = "", key, plan, limits } = request;
-  const terms = [limits ? stringifyLimits(limits) : String(plan), ...unitsNeededBy(request)];
-  return `${policy}:${validateKey(key)}\n${JSON.stringify(terms)}`;
+  const choice = limits ? stringifyLimits(limits) : String(plan);
+  const terms = JSON.stringify([choice, ...unitsNeededBy(request)]);
+  return `${policy}:${validateKey(key)}\n${terms}`;
 }
 
-/** Returns the "policy:key" of a queue. */
+/** Returns the "policy:key" of a queue. A key may contain line breaks, but the JSON after it has none. */
 export function keyOfQueue(name: string): string {
   return name.slice(0, name.lastIndexOf("\n"));
 }
 
-/** A cost that is a plain number names no unit. */
+/** Returns the sorted names of the units that a request takes. A cost that is a plain number names none. */
 export function unitsNeededBy({ cost }: CheckRequest): string[] {
   return Object.entries(cost ?? {})
-    .flatMap(([unit, amount]) => (amount ? unit : []))
+    .filter(([_unit, amount]) => amount)
+    .map(([unit]) => unit)
     .sort();
 }

@@ -1,156 +1,86 @@
-// Turns across processes: when the head of a queue asks the limiter again, and for how long the store keeps its
-// position meanwhile. See docs/design/waiting.md.
+// Lets the jobs of several processes take turns at a key. The store records the position of the key's oldest waiter,
+// and briefly denies younger ones. See docs/design/waiting.md.
+//
+// This file is the part that runs in `reserve`: it turns a waiter's hint into the terms for the store. The waiter may
+// be a client of the service, so all its numbers are bounded here. waiter-position.ts is the waiter's part.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 import { countedKey } from "../../policy/counted-key.ts";
-import {
-  type CheckRequest,
-  HEAD_START_MS,
-  LATE_MS,
-  MAX_KEEP_MS,
-  validateId,
-  type WaiterHint,
-} from "../../policy/request.ts";
+import { HEAD_START_MS, MAX_KEEP_MS, validateId, type WaiterHint } from "../../policy/request.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Group, TakeWaiter } from "../../ports/store.ts";
-import { createSystemId } from "../../runtime/system.ts";
+import type { CallPart, TakeWaiter } from "../../ports/store.ts";
+import type { PartList } from "../requests/parts.ts";
 import { unitsNeededBy } from "./queue-name.ts";
-import type { Waiter, WaitQueues } from "./wait-queues.ts";
 
-/** The pauses for units that may come back at any time, as permits do. */
-const MIN_POLL_MS = 3;
-const FIRST_POLL_MS = 20;
-/** If a large request dies, smaller ones yield to it for one pause at most. */
-const LARGE_PAUSE_MS = 1_000;
+/** A waiter that competes with no other limiter or queue, and so needs no position in the store. */
+const ALONE: TakeWaiter = { id: "", waitedUs: 0, headStartUs: 0 };
 
-/** Shared by the positions of one limiter's waiters. */
-export class QueuePositions {
-  /** By the name of a queue: the reservations with permits. */
-  readonly running = new Map<string, number>();
-  #id: string | undefined;
+/** The rest of a waiter is short beside its wait so far, so that the order stays fair. */
+const WAIT_PER_REST = 6;
+/** It also follows the time to retry, so that it does not slow down a fast limit. */
+const RETRIES_PER_REST = 20;
+const MAX_REST_MS = 1_000;
 
-  /** Names this limiter in the stores. Created on first use, as a Worker has no random numbers while it starts. */
-  get id(): string {
-    this.#id ??= createSystemId();
-    return this.#id;
-  }
-
-  /** Counts a reservation with permits as running in these queues, or with -1 as ended. */
-  count(names: readonly string[], step: number): void {
-    for (const name of names) {
-      const count = (this.running.get(name) ?? 0) + step;
-      if (count > 0) this.running.set(name, count);
-      else this.running.delete(name);
-    }
-  }
-}
-
-/**
- * Sets how long the store keeps this waiter's position at each key. The numbers may come from a caller of the service,
- * so they are bounded here.
- */
+/** Sets in each part how long the store keeps the waiter's position there. Returns the waiter as the store sees it. */
 export function reserveQueuePositions(
-  requests: readonly { readonly request: CheckRequest; readonly parts: Group }[],
+  { requests, context }: PartList,
   hint: WaiterHint,
 ): TakeWaiter {
   const { id, waitedMs, keepMs, deniedMs = 0, waitsFor = "" } = hint;
+  if (!context.isShared && !id) return ALONE;
   validateId(id);
-  const toUs = (ms = 0, maxMs: number) => Math.round(1_000 * Math.min(Math.max(ms, 0), maxMs));
+
   for (const [index, { parts }] of requests.entries()) {
-    // A job that waits for images must not hold up those that need only tokens.
-    const awaited = parts.find(({ policy }) => policy.limitNames.includes(waitsFor));
-    for (const part of parts.filter(({ cost, policy }) => cost > 0 && !policy.shadow))
-      part.keepUs ||= part === (awaited ?? part) ? toUs(keepMs[index], MAX_KEEP_MS) : 0;
+    keepPosition(parts, toBoundedUs(keepMs[index], MAX_KEEP_MS), waitsFor);
   }
-  // Jobs with other units stand in another queue of their limiter, so the store must keep their order.
+
+  // Waiters with the same id do not yield to each other. Jobs with other units stand in another queue of their
+  // limiter, so they need another id, for the store to keep their order.
   const units = new Set(requests.flatMap(({ request }) => unitsNeededBy(request)));
-  const queueId = countedKey([id, ...units].join(" "));
-  const headStartUs = deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0;
-  return { id: queueId, waitedUs: toUs(waitedMs, MAX_WAIT_MS), headStartUs };
+  return {
+    id: countedKey([id, ...units].join(" ")),
+    waitedUs: toBoundedUs(waitedMs, MAX_WAIT_MS),
+    // Once it has been denied for that long, all younger waiters yield to it.
+    headStartUs: deniedMs < HEAD_START_MS ? 1_000 * HEAD_START_MS : 0,
+  };
 }
 
 /**
- * Returns the least pause of a waiter behind an older one. It is short beside its wait, so that the order stays fair,
- * and beside a fast pace. It is random, because waiters that rest in step would leave permits idle.
+ * Returns the minimum pause of a waiter that had to yield to an older one. It is random, because waiters that rest in
+ * step would leave permits idle.
  */
-export function restMsOf(
+export function drawRestMs(
   { waitedMs }: WaiterHint,
   { retryAfterMs }: Decision,
   random: Random,
 ): number {
-  const maxMs = Math.min(Math.max(waitedMs, 0) / 6, 20 * (retryAfterMs ?? 0), LARGE_PAUSE_MS);
+  const maxMs = Math.min(
+    Math.max(waitedMs, 0) / WAIT_PER_REST,
+    RETRIES_PER_REST * (retryAfterMs ?? 0),
+    MAX_REST_MS,
+  );
   return Math.floor((maxMs * (1 + random.next())) / 2);
 }
 
-/** The position of one waiter, and its pauses. All times are in milliseconds. */
-export class WaiterPosition {
-  readonly #waiter: Waiter;
-  readonly #positions: QueuePositions;
-  /** How long the waiter expects to pause if it is denied now. */
-  #keepMs = MIN_POLL_MS;
-  /** Also bounded because a reset or a raised limit may end the wait early. */
-  readonly #maxMs: number;
+/**
+ * @param parts of one request: one for each unit.
+ * @param awaitedLimit the name of the limit that denied the waiter last.
+ */
+function keepPosition(parts: readonly CallPart[], keepUs: number, awaitedLimit: string): void {
+  const awaited = parts.find(({ policy }) => policy.limitNames.includes(awaitedLimit));
 
-  constructor(waiter: Waiter, positions: QueuePositions) {
-    this.#waiter = waiter;
-    this.#positions = positions;
-    const isLarge = waiter.requests.length > 1 || (waiter.requests[0]!.cost ?? 1) !== 1;
-    this.#maxMs = isLarge ? LARGE_PAUSE_MS : MAX_KEEP_MS;
-  }
+  for (const part of parts) {
+    const takesTurns = part.cost > 0 && !part.policy.shadow;
+    if (!takesTurns) continue;
 
-  /** Adds the id, and by request the time for which the store keeps the position at that key. */
-  complete(hint: WaiterHint, leftMs: number, queues: WaitQueues): WaiterHint {
-    const { names, queue, arrival, waitedMs } = this.#waiter;
-    // Before its first denial, a list does not know which key it waits for.
-    const isKept = hint.deniedMs !== undefined || names.length === 1;
-    const ms = isKept ? Math.max(Math.min(this.#keepMs, leftMs), 0) : 0;
-    const keepMs = names.map((name) => {
-      if (name === queue?.name) return ms;
-      const hasPosition = queues.first(name)?.arrival === arrival;
-      return hasPosition ? Math.min(ms, waitedMs?.get(name) ?? 0) : 0;
-    });
-    return { ...hint, id: this.#positions.id, keepMs };
+    // A job that waits for images must not hold up jobs that need only tokens.
+    const needsPosition = awaited === undefined || part === awaited;
+    // Several requests may share the part. The first one that needs a position sets its time.
+    part.keepUs ||= needsPosition ? keepUs : 0;
   }
+}
 
-  /** Returns the pause after a denial for lack of units. */
-  sleep(denial: Decision, hint: WaiterHint): number {
-    return denial.onlyHeld ? this.#pollHeld(denial, hint) : this.#sleepExactly(denial);
-  }
-
-  /** Returns the pause for a wait that is exact. If it is longer than expected, the position must be renewed early. */
-  #sleepExactly({ retryAfterMs }: Decision): number {
-    const pauseMs = Math.min(retryAfterMs!, this.#maxMs, this.#keepMs + 0.8 * LATE_MS);
-    this.#keepMs = Math.min(Math.max(retryAfterMs! - pauseMs, MIN_POLL_MS), this.#maxMs);
-    return pauseMs;
-  }
-
-  /**
-   * Returns the pause for units that are held. It grows with the wait: each running job holds its units, but most give
-   * none back, and units that lie idle for a moment are not lost.
-   */
-  #pollHeld({ retryAfterMs }: Decision, { deniedMs = 0 }: WaiterHint): number {
-    this.#keepMs = Math.min(FIRST_POLL_MS + deniedMs / 4, retryAfterMs!, LARGE_PAUSE_MS);
-    return this.#keepMs;
-  }
-
-  /**
-   * Returns the pause for a permit. Once others yield to the waiter, a free permit is idle until it asks. So the pause
-   * then grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
-   * @param name of the queue whose key has denied it.
-   */
-  poll(
-    { retryAfterMs, limit }: Decision,
-    { waitedMs, deniedMs = 0 }: WaiterHint,
-    name: string,
-  ): number {
-    // If this limiter holds all permits, each release ends the pause.
-    const isWoken = (this.#positions.running.get(name) ?? 0) >= limit;
-    const aheadMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
-    // A longer pause must end when the others begin to yield.
-    const dueMs = aheadMs < 0 ? Math.min(-aheadMs, FIRST_POLL_MS) : Math.sqrt(aheadMs) / 2;
-    const pauseMs = isWoken ? deniedMs + FIRST_POLL_MS : Math.max(dueMs, MIN_POLL_MS);
-    this.#keepMs = Math.min(pauseMs, retryAfterMs!, LARGE_PAUSE_MS);
-    return this.#keepMs;
-  }
+function toBoundedUs(ms = 0, maxMs: number): number {
+  return Math.round(1_000 * Math.min(Math.max(ms, 0), maxMs));
 }

@@ -1,5 +1,5 @@
-// An allowed job of schedule() learns how many more jobs its limits have room for. Its wait queue then lets that many
-// ask at once (send-window.ts). The service sends these numbers to its clients.
+// Measures how many more jobs the limits have room for, after they have allowed one job of schedule(). Its wait queue
+// then lets that many ask the store at once (send-window.ts). The service sends these numbers to its clients.
 
 import { isCounted } from "../../decisions/decision.ts";
 import type { Cost } from "../../limiter.ts";
@@ -16,7 +16,7 @@ export interface Room {
   readonly gapUs: number;
 }
 
-/** Returns the room behind the allowed parts of one request. */
+/** @param parts the counters of an allowed request, one for each unit, with their decisions. */
 export function measureRoom(parts: readonly CallPart[]): Room {
   let jobs = MAX_ROOM;
   let gapUs = 0;

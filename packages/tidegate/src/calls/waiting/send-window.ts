@@ -1,4 +1,5 @@
 // Lets the first jobs of a wait queue ask the store at once, so that they do not wait for each other's round trips.
+// Jobs with the same requests and costs are "equal", and may swap their answers to keep the order of the queue.
 // See docs/design/waiting.md.
 
 import { findDeniedIndex } from "../../decisions/combine.ts";
@@ -88,8 +89,8 @@ export class SendWindow {
     this.#lastCall = { dueUs, cost: this.#costOf(job) };
 
     const { promise, resolve, reject } = withResolvers<Reply | undefined>();
-    const earlier = this.#inFlight.findLastIndex((entry) => entry.job.arrival < job.arrival);
-    this.#inFlight.splice(earlier + 1, 0, { job, reply: undefined, resolve, reject });
+    const lastOlder = this.#inFlight.findLastIndex((entry) => entry.job.arrival < job.arrival);
+    this.#inFlight.splice(lastOlder + 1, 0, { job, reply: undefined, resolve, reject });
 
     call().then(
       (reply) => this.#assign(job, reply),
@@ -111,14 +112,20 @@ export class SendWindow {
     this.#deliverInOrder();
   }
 
-  /** An error, such as an abort, belongs to the sender alone. If that has had an answer, an equal job now lacks one. */
+  /**
+   * An error, such as an abort, belongs to the sender alone. But the sender may have received an equal job's answer
+   * already. Then an equal job is left without one, and must ask again.
+   */
   #fail(sender: QueuedJob, error: unknown): void {
     const equals = this.#findUnansweredEquals(sender);
     const entry = equals.find(({ job }) => job === sender) ?? equals.at(-1)!;
     this.#inFlight.splice(this.#inFlight.indexOf(entry), 1);
 
-    if (entry.job === sender) entry.reject(error);
-    else entry.resolve(undefined);
+    if (entry.job === sender) {
+      entry.reject(error);
+    } else {
+      entry.resolve(undefined);
+    }
     this.#deliverInOrder();
   }
 
@@ -163,7 +170,7 @@ export class SendWindow {
   }
 }
 
-/** Whether the answer to one job's call serves the other as well. */
+/** Whether two jobs are equal: the answer to one job's call serves the other as well. */
 function askTheSame(a: QueuedJob, b: QueuedJob): boolean {
   if (a === b) return true;
   if (a.isList !== b.isList || a.ttl !== b.ttl || a.names.length !== b.names.length) return false;

@@ -1,0 +1,90 @@
+// The form of a policy that requests use. A policy goes through three forms:
+//
+//   PolicyOptions     as the application has written it
+//   CompiledPolicy    validated: a LimitSet for its own limits and for each plan, and its overrides
+//   PolicyEntry       the same with its store, ready for requests
+//
+// A store sees none of these. It gets a `Policy`: those limits of one LimitSet that have the same unit.
+
+import type { LimitChoice } from "../../limiter.ts";
+import type { CompiledPolicy } from "../../policy/compile-policy.ts";
+import type { LimitSet } from "../../policy/limit-set.ts";
+import type { OverrideTable } from "../../policy/overrides/override-table.ts";
+import { createChooser, limitSetsOf, type Plans } from "../../policy/plans.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { CoordinationName } from "../../policy/policy-options.ts";
+import type { PolicyStore } from "../../ports/store.ts";
+import type { Target } from "./target.ts";
+
+/** An entry is also the Target of a request without a plan or an override. That saves an object for each. */
+export interface PolicyEntry extends Target {
+  readonly name: string;
+  readonly coordination: CoordinationName;
+  readonly store: PolicyStore;
+  readonly plans: Plans;
+  readonly overrides: OverrideTable;
+  /** The policy's own limits, if a plain check can pass them straight to the store. */
+  readonly direct: Policy | undefined;
+  /**
+   * Every unit in which a key may have a count, by its suffix, such as "/tokens". Each has some limits of that unit,
+   * from the policy, a plan, an override or an earlier version.
+   */
+  readonly units: ReadonlyMap<string, Policy>;
+  /**
+   * Returns the limits of a request that names a plan or brings its own.
+   * @throws TidegateError INVALID_REQUEST
+   */
+  readonly choose: (choice: LimitChoice) => LimitSet;
+}
+
+/** @param replaced the entry that the policy has had so far. */
+export function createEntry(
+  { limits, plans, overrides, rejectChoice }: CompiledPolicy,
+  { store, coordination }: Pick<PolicyEntry, "store" | "coordination">,
+  replaced: PolicyEntry | undefined,
+): PolicyEntry {
+  const choose = rejectChoice ?? createChooser(limits, plans);
+
+  // Keys may still have counts in the units of the replaced entry, unless the policy has moved to another store.
+  const earlierUnits = replaced?.store === store ? replaced.units.values() : [];
+  const units = firstBySuffix([
+    ...limitSetsOf(limits, plans).flatMap(({ policies }) => policies),
+    ...overrides.units.values(),
+    ...earlierUnits,
+  ]);
+
+  return {
+    limits,
+    fixed: undefined,
+    override: undefined,
+    laterMs: undefined,
+    name: limits.base.name,
+    direct: findDirect(limits, units),
+    overrides,
+    store,
+    coordination,
+    units,
+    plans,
+    choose,
+  };
+}
+
+/** A direct check touches only one counter, and returns the store's decision as it is. */
+function findDirect({ policies }: LimitSet, units: PolicyEntry["units"]): Policy | undefined {
+  if (policies.length !== 1) return undefined;
+  const policy = policies[0]!;
+
+  // The decision of a named unit needs the policy's name, and that of a concurrency limit needs a shorter wait.
+  const needsCorrection = policy.suffix !== "" || policy.hasPermits;
+  // Under `blockFor`, a denial must block the key in every unit.
+  const blocksOtherUnits = policy.blockUs > 0 && units.size > 1;
+  return needsCorrection || blocksOtherUnits ? undefined : policy;
+}
+
+function firstBySuffix(policies: readonly Policy[]): Map<string, Policy> {
+  const bySuffix = new Map<string, Policy>();
+  for (const policy of policies) {
+    if (!bySuffix.has(policy.suffix)) bySuffix.set(policy.suffix, policy);
+  }
+  return bySuffix;
+}

@@ -1,0 +1,66 @@
+// Builds the result of `reserve` from its decision. A reservation states how long it can be settled (`ttlMs`), and when
+// its first permit of a concurrency limit expires (`permitTtlMs`). Each is 0 if nothing of that kind is held.
+//
+// A part is one counter that the call touches: that of a policy, a unit and a key.
+
+import { isPermits } from "../../algorithms/dispatch.ts";
+import { type Decision, isCounted } from "../../decisions/decision.ts";
+import type { CheckRequest, Reservation } from "../../limiter.ts";
+import type { CallPart, Outcome } from "../../ports/store.ts";
+import type { PartList } from "../requests/parts.ts";
+
+export interface ReservationTerms {
+  readonly id: string;
+  /** How long the store keeps the record of the units. Undefined if there are only permits, which need no record. */
+  readonly recordTtlUs: number | undefined;
+}
+
+/** @param outcomes the answers of the stores. */
+export function buildReservation(
+  list: PartList,
+  decision: Decision,
+  { id, recordTtlUs }: ReservationTerms,
+  outcomes: readonly Outcome[],
+): Reservation {
+  const holding = decision.allowed ? list.parts.filter((part) => wasCharged(part.decision)) : [];
+  if (holding.length === 0) return buildEmptyReservation(list, decision, id);
+
+  // A retry under the same id finds its permit held already, with only the rest of its ttl.
+  let permitLeftUs = findPermitTtlUs(holding);
+  for (const { held } of outcomes) {
+    permitLeftUs = Math.min(permitLeftUs, held?.leftUs ?? permitLeftUs);
+  }
+
+  // Round down, but not to 0, which would mean that no permit is held.
+  const permitTtlMs = permitLeftUs === 0 ? 0 : Math.max(Math.floor(permitLeftUs / 1_000), 1);
+  const ttlMs = recordTtlUs === undefined ? permitTtlMs : recordTtlUs / 1_000;
+  return { ...decision, id, requests: copyRequests(list), ttlMs, permitTtlMs };
+}
+
+/** Returns a reservation that holds nothing, as after a denial. */
+export function buildEmptyReservation(list: PartList, decision: Decision, id: string): Reservation {
+  return { ...decision, id, requests: copyRequests(list), ttlMs: 0, permitTtlMs: 0 };
+}
+
+/** The caller may reuse its request objects before it settles, so a reservation has its own. */
+export function copyRequests({ requests }: PartList): CheckRequest[] {
+  return requests.map(({ request }) => ({ ...request }));
+}
+
+/** Whether an allowed decision has taken its cost. It has not if only an outage or shadow mode allowed it. */
+export function wasCharged(decision: Decision | undefined): boolean {
+  return decision !== undefined && isCounted(decision) && !decision.shadow;
+}
+
+/** Returns the shortest ttl of the permits that these parts take; 0 if they take none. */
+export function findPermitTtlUs(parts: readonly CallPart[]): number {
+  let shortestUs = Number.POSITIVE_INFINITY;
+  for (const { policy, cost } of parts) {
+    if (!policy.hasPermits || cost === 0) continue;
+
+    for (const limit of policy.limits) {
+      if (isPermits(limit)) shortestUs = Math.min(shortestUs, limit.windowUs);
+    }
+  }
+  return Number.isFinite(shortestUs) ? shortestUs : 0;
+}
