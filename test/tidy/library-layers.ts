@@ -129,7 +129,13 @@ export const LAYERS: readonly Layer[] = [
   { files: ["internal/options.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
-    files: ["create-limiter.ts", "limiter-options.ts", "singleton.ts"],
+    files: [
+      "create-limiter.ts",
+      "limiter-options.ts",
+      "limiter-settings.ts",
+      "open-policies.ts",
+      "singleton.ts",
+    ],
     may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
     packages: [],
   },
