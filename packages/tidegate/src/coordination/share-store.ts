@@ -1,4 +1,11 @@
-// Lets limiters use a store that nodes share: the timeout bounds its silence, and nodes can give credit.
+// Turns a store on a server, such as Redis, into the object that an application passes to createLimiter(). Policies use
+// that store through one of two coordinations, and the second is built on the first:
+//
+//   "hybrid"  ──► CreditStore     allows requests from memory, and charges the store afterwards
+//                     ▼
+//   "central" ──► GuardedStore    adds timeouts, circuit breakers and the fallback
+//                     ▼
+//                 RemoteStore     talks to the server
 
 import { validateFlag } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
@@ -16,36 +23,44 @@ export interface ShareOptions
     Partial<Pick<SharedStore, "defaults" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
-  /** Returns the store for a new limiter, if that may be a replacement. */
+  /** Returns the remote store for a new limiter, if the first one may have been replaced by then. */
   readonly current?: () => RemoteStore;
 }
 
+/** The key under which limiters without hooks share their telemetry. */
 const NO_HOOKS = {};
 
-/** Joins a remote store to the coordinations "central" and "hybrid". */
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
   const { defaults = {}, link, messages, current = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
+
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
   const telemetryOf = memoize((hooks: InternalTelemetry, clock: SteadyClock) =>
     withWarnings(hooks, clock, messages),
   );
+
+  const open: SharedStore["open"] = (context) => {
+    // Both coordinations of a limiter use one GuardedStore, so that they share their circuits and queues.
+    let guarded: GuardedStore | undefined;
+
+    return (coordination) => {
+      if (coordination === "hybrid" && remote.isServerless) rejectHybrid();
+
+      guarded ??= new GuardedStore({ ...context, store: current(), cacheDenials });
+      if (coordination === "central") return guarded;
+
+      const { maxBytes = defaultMaxBytes() } = context;
+      return new CreditStore({ ...context, maxBytes, store: guarded });
+    };
+  };
+
   return {
     isShared: true,
     remote,
     defaults,
     link,
     telemetryOf: (hooks, clock) => telemetryOf(hooks ?? NO_HOOKS, clock),
-    open(context) {
-      let guarded: GuardedStore | undefined;
-      return (coordination) => {
-        if (coordination === "hybrid" && remote.isServerless) rejectHybrid();
-        guarded ??= new GuardedStore({ ...context, store: current(), cacheDenials });
-        if (coordination === "central") return guarded;
-        const { maxBytes = defaultMaxBytes() } = context;
-        return new CreditStore({ ...context, maxBytes, store: guarded });
-      };
-    },
+    open,
   };
 }
 

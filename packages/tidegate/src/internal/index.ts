@@ -17,7 +17,7 @@ export { FailureAnswers } from "../coordination/central/fallback/failure-answers
 export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
 export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
 export { PendingCall } from "../coordination/central/queue/pending-call.ts";
-export type { Timing } from "../coordination/central/queue/tick.ts";
+export type { Timing } from "../coordination/central/queue/tick-context.ts";
 export { Timeout } from "../coordination/central/queue/timeout.ts";
 export { validateGossip } from "../coordination/gossip/gossip-options.ts";
 export { shareStore } from "../coordination/share-store.ts";

@@ -1,83 +1,92 @@
-// Tells the store about units that `hybrid` has already allowed, so no request waits for these calls. There are two
-// reasons for them: a key pays for its credit, or the store is too distant to answer a check in time. In that second
-// case, the store's late denial goes into the cache, and limits the key's next requests.
+// Charges the shared store with units that the coordination "hybrid" has already allowed, so no request waits for these
+// calls. There are two occasions:
+// - A *payment* reports the units that a node has allowed on credit.
+// - A *charge* reports a request that the fallback has allowed, because the store is too distant to answer in time. The
+//   store's late denial goes into the denial cache, and limits the key's next requests. A *recheck* keeps it current.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { andThen } from "../../ports/awaitable.ts";
+import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import { throwUnavailable } from "./fallback/failure-answers.ts";
-import type { GuardedParts } from "./guarded-changes.ts";
-import { HEAVY, type QueuedKind } from "./queue/call-queue.ts";
+import type { GuardContext } from "./guard-context.ts";
+import { HEAVY, LIGHT, type QueuedKind } from "./queue/call-queue.ts";
 
-/** Units that a node has allowed already. */
-export interface Payment extends Part {
-  /** Whether the store charges them even beyond the limit. */
+interface Payment extends Part {
+  /** Whether the store charges the cost even beyond the limit. */
   readonly chargeDenied: boolean;
 }
 
 export class BackgroundCharges {
-  readonly #options: GuardedParts;
+  readonly #context: GuardContext;
 
-  constructor(options: GuardedParts) {
-    this.#options = options;
+  constructor(context: GuardContext) {
+    this.#context = context;
   }
 
-  /** Pays for credit. Only the store may answer, because a cached or local answer would not count the units. */
-  pay(part: Payment): Promise<Decision> {
-    const circuit = this.#options.circuits.of(part.policy, part.key);
-    return circuit.queue.add(circuit.background, this.#payments, part, 1);
+  /** Rejects if the store does not answer in time. No fallback answers, because it would not count the units. */
+  pay(payment: Payment): Promise<Decision> {
+    const { channel } = this.#context.circuits.route(payment.policy, payment.key);
+    return channel.sendInBackground(this.#payments, payment, LIGHT);
   }
 
   readonly #payments: QueuedKind<Payment, Decision> = {
-    send: ({ chargeDenied, ...part }) => {
-      const { store } = this.#options;
-      if (!chargeDenied) return store.check(part);
-      const outcome = store.run({ kind: "take", parts: [part], chargeDenied });
-      return andThen(outcome, ({ decision }) => decision);
-    },
     nameOf: nameOfPart,
     purposeOf: () => "charge",
+    send: (payment) => this.#sendPayment(payment),
     fallback: throwUnavailable,
   };
 
-  /**
-   * Charges a request that the fallback has allowed, even beyond its limit. The store's denial then lasts until the
-   * debt is repaid, and the cache applies it to the key's next requests.
-   */
-  charge(part: Part, { queue, background }: Circuit): void {
-    queue.add(background, this.#charges, part, HEAVY).catch(() => undefined);
+  #sendPayment({ chargeDenied, ...part }: Payment): Awaitable<Decision> {
+    const { store } = this.#context;
+    if (!chargeDenied) return store.check(part);
+
+    const outcome = store.run({ kind: "take", parts: [part], chargeDenied });
+    return andThen(outcome, ({ decision }) => decision);
+  }
+
+  /** Charges a request even beyond its limit. The store's denial then lasts until that debt is repaid. */
+  charge(part: Part, { channel }: Circuit): void {
+    channel.sendInBackground(this.#charges, part, HEAVY).catch(ignoreFailure);
   }
 
   readonly #charges: QueuedKind<Part, Outcome> = {
-    // No denial stops a flood in shadow mode, so its debt would only grow.
-    send: (part) =>
-      this.#options.store.run({ kind: "take", parts: [part], chargeDenied: !part.policy.shadow }),
     nameOf: nameOfPart,
     purposeOf: () => "charge",
-    fallback: throwUnavailable,
-    arrived: ({ policy, key, cost }, { decision }, startedAt) => {
-      this.#options.denials.add(policy, key, cost, decision, startedAt);
-      reportCrossed(this.#options.telemetry, decision);
+    send: (part) => {
+      // In shadow mode, no denial stops a flood, so its debt would only grow.
+      const chargeDenied = !part.policy.shadow;
+      return this.#context.store.run({ kind: "take", parts: [part], chargeDenied });
     },
+    arrived: ({ policy, key, cost }, { decision }, sentAt) => {
+      this.#context.denials.add(policy, key, cost, decision, sentAt);
+      reportCrossed(this.#context.telemetry, decision);
+    },
+    fallback: throwUnavailable,
   };
 
-  /** Asks in the background whether a cached denial still holds: another node may have reset the key. */
-  recheck({ policy, key }: Part, { queue, background }: Circuit): void {
-    const cost = this.#options.denials.beginRecheck(policy, key, this.#options.clock.now());
+  /** Asks now and then whether a key's cached denial still holds, since another node may have reset the key. */
+  recheckIfDue({ policy, key }: Part, { channel }: Circuit): void {
+    const { denials, clock } = this.#context;
+    const cost = denials.claimRecheck(policy, key, clock.now());
     if (cost === undefined) return;
-    queue.add(background, this.#rechecks, { policy, key, cost }, 1).catch(() => undefined);
+
+    channel.sendInBackground(this.#rechecks, { policy, key, cost }, LIGHT).catch(ignoreFailure);
   }
 
   readonly #rechecks: QueuedKind<Part, Decision> = {
-    send: (part) => this.#options.store.peek(part),
     nameOf: nameOfPart,
-    fallback: throwUnavailable,
-    arrived: ({ policy, key, cost }, decision, startedAt) => {
-      if (decision.allowed) this.#options.denials.drop(policy, key, startedAt);
-      else this.#options.denials.add(policy, key, cost, decision, startedAt);
+    send: (part) => this.#context.store.peek(part),
+    arrived: ({ policy, key, cost }, decision, sentAt) => {
+      const { denials } = this.#context;
+      if (decision.allowed) denials.drop(policy, key, sentAt);
+      else denials.add(policy, key, cost, decision, sentAt);
     },
+    fallback: throwUnavailable,
   };
 }
+
+/** No caller waits for the result, and the circuit breaker reports an outage. */
+function ignoreFailure(): void {}

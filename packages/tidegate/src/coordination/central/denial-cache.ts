@@ -1,5 +1,6 @@
-// Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
-// never allows a request. Each answer is one decision of the store, never a mix of several.
+// Caches the denials of a shared store, so that a key under attack costs the store a call now and then instead of one
+// per request. The cache never allows a request. Each answer is one decision of the store, never a mix of several.
+// Times are microseconds on this node's clock.
 
 import {
   type Decision,
@@ -10,163 +11,169 @@ import {
 import { getOrCreate } from "../../platform/collections.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
+import { RecentChanges } from "./recent-changes.ts";
 
-/** Maximum number of denials. The oldest are dropped first. */
 const MAX_DENIALS = 20_000;
-
-/** Microseconds after which the store is asked again, since another node may have reset the key or refunded units. */
+/** After this time, the store is asked again, since another node may have reset the key or refunded units. */
 const FRESH_US = 900_000;
-
-/** Longer than any call to the store can take. */
-const FLIGHT_US = 2_000_000;
 
 interface CachedDenial {
   readonly policy: Policy;
   readonly cost: number;
   readonly decision: Decision;
-  /** When the store was called, on this node's clock. */
+  /** When the store was called. */
   readonly askedAt: number;
-  /** When the limit allows the cost, unless a refund or reset comes first. Infinity: never. */
-  readonly until: number;
-  /** When the store was last asked in the background whether it still holds. */
+  /** When the limit allows the cost, unless a refund or reset comes first. Infinity if it never does. */
+  readonly expiresAt: number;
+  /** When the store was last asked in the background whether the denial still holds. */
   recheckedAt?: number;
 }
 
 /** Denials by policy name and key. */
-type Denials = Map<string, Map<string, CachedDenial>>;
+type Generation = Map<string, Map<string, CachedDenial>>;
 
+/** Keeps two generations. When the young one is full, the old one is dropped as a whole. */
 export class DenialCache {
-  /** Whether the cache is empty, so that `find` can be skipped. */
-  isEmpty = true;
-  readonly #half: number;
-  /** When the younger half is full, the older one is dropped as a whole. */
-  #young: Denials = new Map();
-  #old: Denials = new Map();
+  readonly #generationSize: number;
+  readonly #changes: RecentChanges;
+  #young: Generation = new Map();
+  #old: Generation = new Map();
   #youngSize = 0;
-  /** When each key last changed, by "policy:key", also in two halves. Kept separately, so that they evict no denial. */
-  #changes = new Map<string, number>();
-  #oldChanges = new Map<string, number>();
-  #changesSince = 0;
 
   constructor(maxDenials = MAX_DENIALS) {
-    this.#half = Math.ceil(maxDenials / 2);
+    this.#generationSize = Math.ceil(maxDenials / 2);
+    this.#changes = new RecentChanges(this.#generationSize);
   }
 
-  /** Number of cached denials. */
+  static createDisabled(): DenialCache {
+    return new DenialCache(0);
+  }
+
+  /** Whether nothing was cached since the last clear(), so that find() can be skipped. */
+  get isEmpty(): boolean {
+    return this.#young.size === 0 && this.#old.size === 0;
+  }
+
   get size(): number {
     return sizeOf(this.#young) + sizeOf(this.#old);
   }
 
   /**
-   * Caches a denial, unless the policy has a concurrency limit: its permits may be released at any time.
-   * @param askedAt when the store was called, in microseconds.
-   */
-  add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
-    if (decision.allowed || policy.hasPermits || this.#half === 0) return;
-    const retryMs = decision.retryAfterMs ?? Number.POSITIVE_INFINITY;
-    const until = decision.mayStartBlock ? askedAt : askedAt + retryMs * 1_000;
-    const name = `${policy.name}:${key}`;
-    const changedAt = this.#changes.get(name) ?? this.#oldChanges.get(name);
-    if (changedAt !== undefined) {
-      // The call began before the key changed, so its denial may be out of date. If the difference is longer than a
-      // call can take, the clock was stepped back.
-      const ageUs = changedAt - askedAt;
-      if (ageUs >= 0 && ageUs < FLIGHT_US) return;
-    }
-    const keyCopy = ownCopy(key);
-    this.#set(keyCopy, {
-      policy,
-      cost,
-      decision: { ...withCrossed(decision), key: keyCopy },
-      askedAt,
-      until,
-    });
-  }
-
-  /**
-   * Returns the cached denial of a cost, with its times reduced by its age.
-   * @param down whether the store is unavailable. Nobody can then change the key, so a denial holds until its time to
-   * retry.
+   * Returns the cached denial of a cost, with its times reduced by its age. The arguments are positional for speed.
+   * @param isStoreDown no node can change a key during an outage, so a denial then holds until its time to retry.
    */
   find(
     policy: Policy,
     key: string,
     cost: number,
     now: number,
-    down: boolean,
+    isStoreDown: boolean,
   ): Decision | undefined {
-    const denial = this.#get(policy.name, key);
+    const denial = this.#get(policy, key);
     if (denial === undefined || !isSamePolicy(denial.policy, policy)) return undefined;
-    const { askedAt, until, decision } = denial;
-    // A smaller cost may be allowed, unless the key is blocked.
-    if (cost < denial.cost && !isBlocked(decision)) return undefined;
-    // A denial of cost 0 cannot answer a real check: the limits may need a longer wait than the block that it found.
-    if (denial.cost === 0 && cost > 0 && !down) return undefined;
-    // `now` is before `askedAt` if the clock was stepped back.
-    if (now < askedAt || now >= until) return undefined;
-    if (!down && now >= askedAt + FRESH_US) return undefined;
-    const { limit, retryAfterMs } = decision;
-    const never = retryAfterMs === null || (limit > 0 && cost > limit);
-    // Another limit can never allow this cost, and its numbers are not cached.
-    if (!never && isNever(policy, cost)) return undefined;
-    const ageMs = Math.floor((now - askedAt) / 1_000);
+    if (!coversCost(denial, cost, isStoreDown) || !isInForce(denial, now, isStoreDown)) {
+      return undefined;
+    }
+
+    const { limit, retryAfterMs, resetAfterMs } = denial.decision;
+    const isNeverAllowed = retryAfterMs === null || (limit > 0 && cost > limit);
+    // If another limit of the policy can never allow this cost, the answer needs its numbers, which are not cached.
+    if (!isNeverAllowed && isNever(policy, cost)) return undefined;
+
+    const ageMs = Math.floor((now - denial.askedAt) / 1_000);
     return {
-      ...decision,
-      retryAfterMs: never ? null : retryAfterMs - ageMs,
-      resetAfterMs: Math.max(decision.resetAfterMs - ageMs, 0),
+      ...denial.decision,
+      retryAfterMs: isNeverAllowed ? null : retryAfterMs - ageMs,
+      resetAfterMs: Math.max(resetAfterMs - ageMs, 0),
       source: "cache",
     };
   }
 
-  /** Returns the cost of a key's denial if it is time to ask the store again. The caller must then do so. */
-  beginRecheck(policy: Policy, key: string, now: number): number | undefined {
-    const denial = this.#get(policy.name, key);
-    if (denial === undefined || now < (denial.recheckedAt ?? denial.askedAt) + FRESH_US)
-      return undefined;
+  /** Caches a decision if it is a denial. */
+  add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
+    if (decision.allowed || !isCacheable(policy) || this.#generationSize === 0) return;
+    if (this.#changes.hasChangedSince(policy, key, askedAt)) return;
+
+    // If the next denial may start a block, it must reach the store. So this one only replaces an earlier one.
+    const waitMs = decision.mayStartBlock ? 0 : (decision.retryAfterMs ?? Number.POSITIVE_INFINITY);
+
+    // A key that was cut out of a longer string would keep all of that string in memory.
+    const keyCopy = ownCopy(key);
+    // Crossed thresholds are reported once, and must not be repeated from the cache.
+    const cached = { ...withCrossed(decision), key: keyCopy };
+    const expiresAt = askedAt + waitMs * 1_000;
+    this.#set(keyCopy, { policy, cost, decision: cached, askedAt, expiresAt });
+  }
+
+  /** If it is time to ask the store about a key's denial again, returns its cost. The caller must then do so. */
+  claimRecheck(policy: Policy, key: string, now: number): number | undefined {
+    const denial = this.#get(policy, key);
+    if (denial === undefined) return undefined;
+
+    const lastAskedAt = denial.recheckedAt ?? denial.askedAt;
+    if (now < lastAskedAt + FRESH_US) return undefined;
+
     denial.recheckedAt = now;
     return denial.cost;
   }
 
   /** Drops the denial of a key that has changed, as by a refund, and ignores answers to calls made before `now`. */
   drop(policy: Policy, key: string, now: number): void {
-    // Nothing is cached for these policies.
-    if (policy.hasPermits) return;
-    if (this.#young.get(policy.name)?.delete(key)) this.#youngSize -= 1;
+    if (!isCacheable(policy)) return;
+
+    const wasYoung = this.#young.get(policy.name)?.delete(key);
+    if (wasYoung) this.#youngSize -= 1;
     this.#old.get(policy.name)?.delete(key);
-    if (this.#changes.size >= this.#half || Math.abs(now - this.#changesSince) >= FLIGHT_US) {
-      this.#oldChanges = this.#changes;
-      this.#changes = new Map();
-      this.#changesSince = now;
-    }
-    this.#changes.set(`${policy.name}:${ownCopy(key)}`, now);
+
+    this.#changes.record(policy, key, now);
   }
 
   clear(): void {
     this.#young = new Map();
     this.#old = new Map();
     this.#youngSize = 0;
-    this.isEmpty = true;
   }
 
-  #get(policyName: string, key: string): CachedDenial | undefined {
-    return this.#young.get(policyName)?.get(key) ?? this.#old.get(policyName)?.get(key);
+  #get({ name }: Policy, key: string): CachedDenial | undefined {
+    return this.#young.get(name)?.get(key) ?? this.#old.get(name)?.get(key);
   }
 
   #set(key: string, denial: CachedDenial): void {
-    const { name } = denial.policy;
-    const keys = getOrCreate(this.#young, name, () => new Map());
+    const keys = getOrCreate(this.#young, denial.policy.name, () => new Map());
     if (!keys.has(key)) this.#youngSize += 1;
     keys.set(key, denial);
-    this.isEmpty = false;
-    if (this.#youngSize < this.#half) return;
-    this.#old = this.#young;
-    this.#young = new Map();
-    this.#youngSize = 0;
+
+    if (this.#youngSize >= this.#generationSize) {
+      this.#old = this.#young;
+      this.#young = new Map();
+      this.#youngSize = 0;
+    }
   }
 }
 
-function sizeOf(denials: Denials): number {
+/** The permits of a concurrency limit may be released at any time, so its denials do not last. */
+function isCacheable(policy: Policy): boolean {
+  return !policy.hasPermits;
+}
+
+function coversCost(denial: CachedDenial, cost: number, isStoreDown: boolean): boolean {
+  // A smaller cost may be allowed, unless the key is blocked.
+  if (cost < denial.cost) return isBlocked(denial.decision);
+
+  // A denial of cost 0 only shows a block. The limits may make a real cost wait longer, so the store must answer.
+  if (denial.cost === 0 && cost > 0) return isStoreDown;
+  return true;
+}
+
+function isInForce(denial: CachedDenial, now: number, isStoreDown: boolean): boolean {
+  const wasClockSetBack = now < denial.askedAt;
+  if (wasClockSetBack || now >= denial.expiresAt) return false;
+
+  return isStoreDown || now < denial.askedAt + FRESH_US;
+}
+
+function sizeOf(generation: Generation): number {
   let size = 0;
-  for (const keys of denials.values()) size += keys.size;
+  for (const keys of generation.values()) size += keys.size;
   return size;
 }

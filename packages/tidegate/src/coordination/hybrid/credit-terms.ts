@@ -1,4 +1,6 @@
-// The terms on which a node gives credit. They follow from the policy and the number of nodes.
+// The terms on which a node gives credit under the coordination "hybrid". A key's *credit* is the units that the node
+// may allow before the shared store has counted them. Those units are a *debt* until the node sends them to the store
+// as a *payment*, or until time forgives them. docs/design/credit.md has the reasons for these rules.
 
 import type { Policy } from "../../policy/policy.ts";
 import {
@@ -7,70 +9,77 @@ import {
   slowestRateOf,
 } from "../../policy/shares/credit-share.ts";
 
-/** Limits count as long if forgiving the whole overshoot takes longer than this. */
-const LONG_US = 60_000_000;
-/** A due payment is sent within this time. */
-const INTERVAL_MS = 100;
-/** A refused payment is tried again after this time, or after a quarter of the shortest window. */
-const BACKOFF_US = 900_000;
-/** An older denial needs the store's confirmation, because another node may have reset the key. */
-const FRESH_US = 2_000_000;
-/**
- * With `minCredit`, larger clusters stretch their intervals, so that they call the store as often as this many nodes.
- */
-const USUAL_NODES = 5;
 /** This credit is enough to keep quiet keys away from the store. */
 export const USEFUL_CREDIT = 5;
+/** Limits are long if they need more than this to refill. */
+const LONG_US = 60_000_000;
 
+/** The usual values of the terms with the same names. */
+const INTERVAL_MS = 100;
+const BACKOFF_US = 900_000;
+const FRESH_US = 2_000_000;
+/** With `minCredit`, a larger cluster stretches those times, so that it calls the store as often as this many nodes. */
+const USUAL_NODES = 5;
+
+/** The terms follow from a policy and the number of nodes. */
 export interface CreditTerms {
   readonly nodes: number;
   /** The units that a key may owe on each node. */
   readonly maxCredit: number;
   readonly forgivenPerUs: number;
-  /** Whether debts would last so long that the store must count them: docs/design/credit.md. */
+  /** Whether time would need so long to forgive a debt that the store must count it, as under a daily limit. */
   readonly isLong: boolean;
   /**
    * Under long limits, the uptime in which a node earns its base credit; otherwise 0. Time forgives nothing meanwhile.
    * If it did both, each job in a row could leave twice its share of the overshoot unpaid.
    */
   readonly warmUpUs: number;
-  /** The time within which a due payment is sent. */
+  /** A due payment is sent within this time. */
   readonly intervalMs: number;
-  /** The time after which a refused payment is tried again. */
+  /** A refused payment is tried again after this time. */
   readonly backoffUs: number;
-  /** The same after a further refusal, which shows that other nodes take the units too. */
+  /** The backoff after a further refusal, which shows that other nodes take the units too. */
   readonly longBackoffUs: number;
-  /** How long a denial holds without the store's confirmation. */
+  /** An older refusal needs the store's confirmation, because another node may have reset the key. */
   readonly freshUs: number;
 }
 
-/** The accounts of a policy share one object. */
-const latest = new WeakMap<Policy, CreditTerms>();
+const latestTerms = new WeakMap<Policy, CreditTerms>();
 
+/** Returns the same object until the number of nodes changes, so that all accounts of a policy share it. */
 export function computeCreditTerms(policy: Policy, nodes: number): CreditTerms {
-  const known = latest.get(policy);
-  if (known?.nodes === nodes) return known;
-  const { limits, minCredit, maxCost } = policy;
-  const shortestUs = Math.min(...limits.map(({ windowUs }) => windowUs));
-  const stretch = minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
-  const backoffUs = Math.min(BACKOFF_US, shortestUs / 4);
+  const latest = latestTerms.get(policy);
+  if (latest?.nodes === nodes) return latest;
+
+  const terms = createTerms(policy, nodes);
+  latestTerms.set(policy, terms);
+  return terms;
+}
+
+function createTerms(policy: Policy, nodes: number): CreditTerms {
   const maxCredit = computeMaxCredit(policy, nodes);
   const forgivenPerUs = computeCreditRate(policy, nodes);
-  const isLong = Math.round(maxCost / slowestRateOf(policy)) > LONG_US;
 
-  const terms = {
+  const refillUs = Math.round(policy.maxCost / slowestRateOf(policy));
+  const isLong = refillUs > LONG_US;
+  const hasWarmUp = isLong && maxCredit > 0;
+
+  // The backoff must be short beside the limit's window, or a key would stay denied after its units are back.
+  const shortestWindowUs = Math.min(...policy.limits.map(({ windowUs }) => windowUs));
+  const backoffUs = Math.min(BACKOFF_US, shortestWindowUs / 4);
+  const stretch = policy.minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
+
+  return {
     nodes,
     maxCredit,
     forgivenPerUs,
     isLong,
-    warmUpUs: isLong && maxCredit > 0 ? Math.min(maxCredit, USEFUL_CREDIT) / forgivenPerUs : 0,
+    warmUpUs: hasWarmUp ? Math.min(maxCredit, USEFUL_CREDIT) / forgivenPerUs : 0,
     intervalMs: Math.round(stretch * INTERVAL_MS),
     backoffUs,
-    longBackoffUs: Math.min(stretch * backoffUs, shortestUs),
+    longBackoffUs: Math.min(stretch * backoffUs, shortestWindowUs),
     freshUs: stretch * FRESH_US,
   };
-  latest.set(policy, terms);
-  return terms;
 }
 
 /**

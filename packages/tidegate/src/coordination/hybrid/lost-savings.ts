@@ -1,7 +1,10 @@
-// Warns with TIDEGATE_NO_SAVING if "hybrid" saves the store little or nothing, and says why.
+// The coordination "hybrid" is meant to save the shared store work: a node allows requests from memory, on *credit*,
+// and later reports several of them with one *payment*. This file warns with TIDEGATE_NO_SAVING if a policy saves
+// little or nothing, and explains why. Each of three causes is reported once for a policy:
 //
-// Some limits and calls never get credit, which is reported at once. For all others, the saving depends on the traffic,
-// so it is measured. Each of these three causes is reported once for a policy.
+//   limits    its limits give a node no credit          reported at once
+//   calls     the store must see each of its calls      reported at once
+//   traffic   its keys keep running out of credit       measured for half an hour
 
 import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
 import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
@@ -34,6 +37,7 @@ type Cause = "limits" | "calls" | "traffic";
 
 export class LostSavings {
   readonly #context: StoreContext;
+  /** The names of the policies that have had their warning. */
   readonly #reported: Record<Cause, Set<string>> = {
     limits: new Set(),
     calls: new Set(),
@@ -51,7 +55,7 @@ export class LostSavings {
     this.#report(policy, "limits", () => explainNoCredit(policy, terms));
   }
 
-  /** Reports a take that the store must record. */
+  /** Reports a call whose answer the store must record. */
   reportRecord(policy: Policy): void {
     const reason =
       "nothing on reservations and on checks with an id, because the store must record them. With refundWhen, " +
@@ -59,7 +63,7 @@ export class LostSavings {
     if (policy.takesCredit) this.#report(policy, "calls", () => reason);
   }
 
-  /** Reports a take that the store must charge even if it denies it. */
+  /** Reports a call that the store must charge even if it denies it. */
   reportChargeDenied(policy: Policy): void {
     const reason = "nothing on checks with chargeDenied, because the store must count each denial.";
     if (policy.takesCredit) this.#report(policy, "calls", () => reason);
@@ -67,7 +71,7 @@ export class LostSavings {
 
   /** Counts a request that was allowed on credit. */
   countCredit(policy: Policy): void {
-    this.#sampleOf(policy).requests += 1;
+    this.#openSample(policy).requests += 1;
   }
 
   /** Counts a request that the store has allowed, because the key's credit did not cover it. */
@@ -76,7 +80,7 @@ export class LostSavings {
     terms: CreditTerms,
     { hasAccount }: { hasAccount: boolean },
   ): void {
-    const sample = this.#sampleOf(policy);
+    const sample = this.#openSample(policy);
     sample.requests += 1;
     if (!hasAccount) sample.withoutAccount += 1;
     this.countStoreUpdate(policy, terms);
@@ -84,11 +88,12 @@ export class LostSavings {
 
   /** Counts a payment or a decision of the store. Only these can end a sample, so requests on credit read no clock. */
   countStoreUpdate(policy: Policy, terms: CreditTerms): void {
-    const sample = this.#sampleOf(policy);
+    const sample = this.#openSample(policy);
     sample.storeUpdates += 1;
 
     const ageUs = this.#context.clock.steady() - sample.startedAt;
-    if (ageUs < SAMPLE_US || sample.requests < SAMPLE_REQUESTS) return;
+    const isComplete = ageUs >= SAMPLE_US && sample.requests >= SAMPLE_REQUESTS;
+    if (!isComplete) return;
     this.#samples.delete(policy.name);
 
     const saving = Math.max(1 - sample.storeUpdates / sample.requests, 0);
@@ -107,7 +112,8 @@ export class LostSavings {
     }
   }
 
-  #sampleOf({ name }: Policy): Sample {
+  /** Returns the running sample of a policy, or begins one. */
+  #openSample({ name }: Policy): Sample {
     let sample = this.#samples.get(name);
     if (sample === undefined) {
       const startedAt = this.#context.clock.steady();
@@ -117,6 +123,7 @@ export class LostSavings {
     return sample;
   }
 
+  /** @param reason continues the sentence "… but saves". It is built lazily, since every request may get here. */
   #report(policy: Policy, cause: Cause, reason: () => string): void {
     const name = withoutUnit(policy.name);
     if (this.#reported[cause].has(name)) return;
@@ -138,7 +145,7 @@ function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string
 
   const exact = limits.find(needsEveryUnit);
   if (exact !== undefined) {
-    const kind = exact.soft ? "soft" : startsOnRequest(exact) ? "first-request" : exact.algorithm;
+    const kind = describeKind(exact);
     const mayBeWindow = kind === "sliding-log" && !isLong;
     const hint = mayBeWindow
       ? " A sliding window of up to 20 is a log, unless you set minCredit."
@@ -146,12 +153,18 @@ function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string
     return `nothing under a ${kind} limit of ${exact.limit}, which needs every unit.${hint}`;
   }
 
-  // Under long limits, even `minCredit` must be earned, and here a node would earn less than one unit in a window.
+  // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less
+  // than one unit in a window, so that setting is no remedy.
   const remedy = isLong ? "" : ` Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`;
   return (
     `nothing under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
     `${maxCost} ÷ ${nodes} is less than one unit.${remedy}`
   );
+}
+
+function describeKind(limit: Policy["limits"][number]): string {
+  if (limit.soft) return "soft";
+  return startsOnRequest(limit) ? "first-request" : limit.algorithm;
 }
 
 function explainLowSaving(sample: Sample, { isLong, maxCredit, warmUpUs }: CreditTerms): string {

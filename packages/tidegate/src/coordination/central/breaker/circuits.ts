@@ -1,3 +1,6 @@
+// Routes each call to its circuit breaker. A store has a circuit for each server and timeout, so that neither a failed
+// shard of a Cluster nor a policy with a short timeout affects the others.
+
 import { groupBy } from "../../../platform/es2024.ts";
 import { IS_WORKER } from "../../../platform/node-module.ts";
 import type { Policy } from "../../../policy/policy.ts";
@@ -5,81 +8,94 @@ import type { RemoteStore } from "../../../ports/shared-store.ts";
 import type { Part } from "../../../ports/store.ts";
 import { Circuit, type CircuitOptions } from "./circuit.ts";
 
-/** Maximum number of circuits. No Cluster has that many nodes, and policies use few different timeouts. */
+/** Only servers that keep changing their addresses reach this bound, since policies use few different timeouts. */
 const MAX_CIRCUITS = 10_000;
 
 interface CircuitsOptions extends CircuitOptions {
   readonly store: RemoteStore;
 }
 
-/** The circuits of a store. */
 export class Circuits {
   readonly #options: CircuitsOptions;
+  /** The oldest first. */
   #all: Circuit[] = [];
-  #byNode = new Map<string, Circuit[]>();
-  /** The circuit of the last lookup. */
-  #last: Circuit | undefined;
-  #stopped = false;
+  #byServer = new Map<string, Circuit[]>();
+  /** With a single server, most calls have the circuit of the previous call, and need no lookup. */
+  #lastRouted: Circuit | undefined;
+  #isStopped = false;
 
   constructor(options: CircuitsOptions) {
-    this.#options = { ...options, queues: () => this.#byNode.size };
+    this.#options = { ...options, queues: () => this.#byServer.size };
   }
 
-  /** Returns one of the circuits if the whole store is unavailable; undefined if any circuit is closed. */
-  get down(): Circuit | undefined {
-    if (this.#options.store.isServerless)
-      for (const circuit of this.#all) circuit.beginTrialIfDue();
-    return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
-  }
-
-  /** Whether the whole store is unavailable, and not only too slow for checks. */
-  get isUnreachable(): boolean {
-    return this.#all.length > 0 && this.#all.every((circuit) => circuit.isUnreachable);
-  }
-
-  /** Returns the circuit for calls about a key. */
-  of(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
+  /** Returns the circuit for a call about a key, and prepares it for that call. This may start a probe. */
+  route(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
     const { store } = this.#options;
-    if (store.isCluster || this.#last?.timeoutMs !== timeoutMs)
-      this.#last = this.#find(store.nodeOf(policy, key), timeoutMs);
-    if (store.isServerless) this.#last.beginTrialIfDue();
-    this.#last.wake();
-    if (IS_WORKER) this.#last.separate();
-    return this.#last;
+    if (store.isCluster || this.#lastRouted?.timeoutMs !== timeoutMs) {
+      this.#lastRouted = this.#findOrCreate(store.nodeOf(policy, key), timeoutMs);
+    }
+
+    if (store.isServerless) this.#lastRouted.beginTrialIfDue();
+    this.#lastRouted.wake();
+    // In a Cloudflare Worker, no request may wait for the timers or calls of another.
+    if (IS_WORKER) this.#lastRouted.channel.separate();
+    return this.#lastRouted;
   }
 
-  /** Returns the circuit of a group of parts, with their shortest timeout. */
-  ofParts(parts: readonly Part[]): Circuit {
-    const timeoutMs = Math.min(...parts.map(({ policy }) => policy.timeoutMs));
-    return this.of(parts[0]!.policy, parts[0]!.key, timeoutMs);
+  /** Like route(), for a call about one or more keys on the same server. It gets the shortest of their timeouts. */
+  routeParts(parts: readonly Part[]): Circuit {
+    const { policy, key } = parts[0]!;
+    const timeoutMs = Math.min(...parts.map((part) => part.policy.timeoutMs));
+    return this.route(policy, key, timeoutMs);
   }
 
-  /** Stops all probes for good. */
+  /** Prepares all circuits for a call that is about no key. See Circuit.beginTrialIfDue(). */
+  beginDueTrials(): void {
+    if (!this.#options.store.isServerless) return;
+    for (const circuit of this.#all) circuit.beginTrialIfDue();
+  }
+
+  /** If all circuits are open, the newest one, which can explain the outage. */
+  get down(): Circuit | undefined {
+    return this.#all.every(({ isOpen }) => isOpen) ? this.#all.at(-1) : undefined;
+  }
+
+  /** Whether the whole store is down, and not merely too slow for requests. */
+  get isUnreachable(): boolean {
+    return this.#all.length > 0 && this.#all.every(({ isUnreachable }) => isUnreachable);
+  }
+
+  /** Stops all probes for good, including those of circuits that are created later. */
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     for (const circuit of this.#all) circuit.stop();
   }
 
-  #find(node: string, timeoutMs: number): Circuit {
-    const ofNode = this.#byNode.get(node);
-    const known = ofNode?.find((circuit) => circuit.timeoutMs === timeoutMs);
+  #findOrCreate(server: string, timeoutMs: number): Circuit {
+    const siblings = this.#byServer.get(server);
+    const known = siblings?.find((circuit) => circuit.timeoutMs === timeoutMs);
     if (known !== undefined) return known;
-    if (this.#all.length >= MAX_CIRCUITS) this.#forget();
-    const circuit = new Circuit(node, timeoutMs, this.#options, ofNode?.[0]?.queue);
-    if (this.#stopped) circuit.stop();
+
+    if (this.#all.length >= MAX_CIRCUITS) this.#evict();
+
+    const sharedQueue = siblings?.[0]?.channel.queue;
+    const circuit = new Circuit(server, timeoutMs, this.#options, sharedQueue);
+    if (this.#isStopped) circuit.stop();
+
     this.#all.push(circuit);
-    this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);
+    this.#byServer.set(server, [...(this.#byServer.get(server) ?? []), circuit]);
     return circuit;
   }
 
-  /** Drops all closed circuits, to make room for nodes under new addresses. */
-  #forget(): void {
-    const closed = this.#all.filter(({ state }) => state === "closed");
-    // If none is closed, drop an old one. Its node is most likely gone for good.
-    const dropped = new Set(closed.length > 0 ? closed : this.#all.slice(0, 1));
+  /** Drops all closed circuits. If there is none, drops the oldest, whose server is most likely gone for good. */
+  #evict(): void {
+    const closed = this.#all.filter(({ isOpen }) => !isOpen);
+    const evicted = new Set(closed.length > 0 ? closed : this.#all.slice(0, 1));
+
     // Their last calls may still fail, and would start probes that nobody stops.
-    for (const circuit of dropped) circuit.stop();
-    this.#all = this.#all.filter((circuit) => !dropped.has(circuit));
-    this.#byNode = groupBy(this.#all, ({ node }) => node);
+    for (const circuit of evicted) circuit.stop();
+
+    this.#all = this.#all.filter((circuit) => !evicted.has(circuit));
+    this.#byServer = groupBy(this.#all, ({ server }) => server);
   }
 }

@@ -1,79 +1,118 @@
-// Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
-// would show that. The report waits, because the true reason may arrive after the timeout, or the circuit may open.
+// Warns with TIDEGATE_STORE_FAILED about calls that fail while their circuit breaker stays closed. Their callers get a
+// degraded answer, and no change of the circuit would show that.
+//
+// Failures are collected for a moment before they are reported. The store's own error may arrive after the timeout, and
+// it explains more. Or the circuit may open, and then reports the failure itself.
 
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
-import type { Timing } from "../queue/tick.ts";
+import type { Timing } from "../queue/tick-context.ts";
 
-const DELAY_MS = 1_500;
-/** Shortest time between two reports. */
+const COLLECT_MS = 1_500;
+/** The shortest time between two reports. */
 const QUIET_MS = 10_000;
-/** By store, because each of its limiters would report the same failure to the same hook. */
-const lastReports = new WeakMap<object, { failure: string; hook: unknown; at: number }>();
 
-export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
+interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
   readonly telemetry: InternalTelemetry | undefined;
   readonly store: Pick<StoreConnection, "isServerless">;
 }
 
-export class FailureReport {
-  /** The last error since the last report; a timeout only if there was no other. */
-  reason: string | undefined;
-  readonly #where: string;
-  readonly #options: FailureReportOptions;
-  #calls = 0;
-  /** The reason with which the circuit has opened meanwhile. */
-  #circuitReason: string | undefined;
-  #reportedAt = Number.NEGATIVE_INFINITY;
-  #cancelTimer: (() => void) | undefined;
+/** The failures since the last report. */
+interface Failures {
+  calls: number;
+  /** The latest error. It is a timeout only if there was no other. */
+  reason: string;
+  /** If the circuit has opened meanwhile: the reason that it reported first. */
+  openingReason?: string;
+  cancelTimer?: () => void;
+}
 
-  constructor(node: string, options: FailureReportOptions) {
-    this.#where = node === "" ? "the shared store" : node;
+interface SentReport {
+  readonly failure: string;
+  readonly hook: InternalTelemetry["onWarning"];
+  readonly atUs: number;
+}
+
+/** By store, because the circuits of all its limiters would report the same failure to the same hook. */
+const lastReports = new WeakMap<object, SentReport>();
+
+export class FailureReport {
+  readonly #serverName: string;
+  readonly #options: FailureReportOptions;
+  #failures: Failures | undefined;
+  #reportedAtUs = Number.NEGATIVE_INFINITY;
+
+  /** @param server "" if the store has only one. */
+  constructor(server: string, options: FailureReportOptions) {
+    this.#serverName = server === "" ? "the shared store" : server;
     this.#options = options;
   }
 
-  /** Counts a failed call. `isTimeout` is true if it had no answer in time, which is often not the true reason. */
-  add(reason: string, isTimeout: boolean): void {
-    this.#calls += 1;
-    if (!isTimeout || this.reason === undefined) this.reason = reason;
-    const { clock, timer, store } = this.#options;
-    if (this.#cancelTimer !== undefined) return;
-    const sinceMs = Math.abs(clock.now() - this.#reportedAt) / 1_000;
-    // A serverless process may stop before a timer fires, so it reports at once.
-    if (!store.isServerless)
-      this.#cancelTimer = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
-    else if (sinceMs >= QUIET_MS) this.flush();
+  /** The best explanation of the failures that are not yet reported. */
+  get reason(): string | undefined {
+    return this.#failures?.reason;
   }
 
-  /** Sets the reason of calls that were counted before. */
+  /** Counts a failed call, and plans the report. */
+  add(reason: string, { isTimeout }: { isTimeout: boolean }): void {
+    this.#failures ??= { calls: 0, reason };
+    this.#failures.calls += 1;
+    if (!isTimeout) this.#failures.reason = reason;
+
+    if (this.#failures.cancelTimer === undefined) this.#plan(this.#failures);
+  }
+
+  /** Replaces the reason of the calls that were already counted. */
   explain(reason: string): void {
-    if (this.#calls > 0) this.reason = reason;
+    if (this.#failures !== undefined) this.#failures.reason = reason;
   }
 
-  /** Records that the circuit has opened, and reported this reason itself. */
-  opened(reason: string): void {
-    this.#circuitReason ??= this.#calls > 0 ? reason : undefined;
+  recordOpening(reason: string): void {
+    if (this.#failures !== undefined) this.#failures.openingReason ??= reason;
   }
 
-  /** Reports the calls so far, unless this circuit or another one has just reported the same reason. */
+  /** Reports the failures now, unless this circuit or another one has just reported the same reason. */
   flush(): void {
-    const { clock, telemetry, store } = this.#options;
-    this.#cancelTimer?.();
-    const failure = `${this.#where} failed (${this.reason})`;
-    const hook = telemetry?.onWarning;
-    const last = lastReports.get(store);
-    const isFromOtherCircuit =
-      last?.failure === failure && last.hook === hook && last.at !== this.#reportedAt;
-    const isRepeat = isFromOtherCircuit && Math.abs(clock.now() - last.at) < QUIET_MS * 1_000;
-    if (this.reason !== this.#circuitReason && !isRepeat) {
-      this.#reportedAt = clock.now();
-      lastReports.set(store, { failure, hook, at: this.#reportedAt });
-      const message =
-        `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${failure}. ` +
-        "The affected checks followed their policy's onStoreFailure setting instead of its limits.";
-      telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
+    if (this.#failures === undefined) return;
+    const { calls, reason, openingReason, cancelTimer } = this.#failures;
+    cancelTimer?.();
+
+    const failure = `${this.#serverName} failed (${reason})`;
+    const isRepeat = this.#wasReportedByOtherCircuit(failure) || reason === openingReason;
+    if (!isRepeat) this.#warn(calls, failure);
+
+    this.#failures = undefined;
+  }
+
+  #plan(failures: Failures): void {
+    const { clock, timer, store } = this.#options;
+    const quietLeftMs = QUIET_MS - Math.abs(clock.now() - this.#reportedAtUs) / 1_000;
+
+    if (!store.isServerless) {
+      failures.cancelTimer = timer.after(Math.max(COLLECT_MS, quietLeftMs), () => this.flush());
+    } else if (quietLeftMs <= 0) {
+      // A serverless process may stop before a timer fires, so it reports at once.
+      this.flush();
     }
-    this.#calls = 0;
-    this.#cancelTimer = this.reason = this.#circuitReason = undefined;
+  }
+
+  #wasReportedByOtherCircuit(failure: string): boolean {
+    const { clock, telemetry, store } = this.#options;
+    const last = lastReports.get(store);
+    if (last?.failure !== failure || last.hook !== telemetry?.onWarning) return false;
+
+    const isOwnReport = last.atUs === this.#reportedAtUs;
+    return !isOwnReport && Math.abs(clock.now() - last.atUs) < QUIET_MS * 1_000;
+  }
+
+  #warn(calls: number, failure: string): void {
+    const { clock, telemetry, store } = this.#options;
+    this.#reportedAtUs = clock.now();
+    lastReports.set(store, { failure, hook: telemetry?.onWarning, atUs: this.#reportedAtUs });
+
+    const message =
+      `${calls === 1 ? "1 call" : `${calls} calls`} to ${failure}. ` +
+      "The affected checks followed their policy's onStoreFailure setting instead of its limits.";
+    telemetry?.onWarning?.({ code: "TIDEGATE_STORE_FAILED", message });
   }
 }

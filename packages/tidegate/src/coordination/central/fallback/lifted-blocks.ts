@@ -1,5 +1,8 @@
-// Ends a block in a node's memory once the store has allowed the key. The count stays, or a flapping store would hand
-// out a limit with each outage. That count may still deny the key, but it starts no second block.
+// During an outage of the shared store, a node counts in its own memory, and a policy with `blockFor` may block a key
+// there. Once the store is back and allows that key, the block in memory is lifted.
+//
+// The count in memory stays, or a flapping store would hand out a whole limit with each outage. So in the next outage,
+// that count may still deny the key. It must not start a second block for the same excess, and so the key is marked.
 
 import { metadataOf } from "../../../algorithms/state/metadata.ts";
 import { memoize } from "../../../platform/memoize.ts";
@@ -8,26 +11,35 @@ import type { Part } from "../../../ports/store.ts";
 import type { InMemory } from "../../../stores/memory/memory-store.ts";
 
 /**
- * Marks a lifted block. It is stored in the key's `choice`, which the fallback ignores and the next charge replaces.
+ * The mark is stored as the key's `choice`, which normally names the plan of its last charge. The fallback has no other
+ * use for that field, and the next charge overwrites it, which removes the mark.
  */
 const LIFTED = "(lifted)";
 
-/** @param askedAt when the store was called. A later block stays. */
+/** @param askedAt when the store was called. A block that began after that stays. */
 export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt: number): void {
   const location = memory.keys.findAnywhere(policy, key);
   if (!location?.table.isBlocked(location.slot)) return;
-  const { blockedUntil, blockUs } = metadataOf(location.table.wholeOf(location.slot, memory.now()));
-  if (blockedUntil - blockUs > askedAt) return;
-  location.table.unblock(location.slot);
-  location.table.choose(location.slot, LIFTED);
+
+  const { table, slot } = location;
+  const { blockedUntil, blockUs } = metadataOf(table.wholeOf(slot, memory.now()));
+  const blockedAt = blockedUntil - blockUs;
+  if (blockedAt > askedAt) return;
+
+  table.unblock(slot);
+  table.choose(slot, LIFTED);
 }
 
 /** Whether a key under `blockFor` has not been charged since its block was lifted. */
 export function isLifted(memory: InMemory, { policy, key }: Part): boolean {
-  const location = policy.blockUs > 0 && memory.keys.findAnywhere(policy, key);
-  return (
-    !!location && metadataOf(location.table.wholeOf(location.slot, memory.now())).choice === LIFTED
-  );
+  if (policy.blockUs === 0) return false;
+
+  const location = memory.keys.findAnywhere(policy, key);
+  if (location === undefined) return false;
+
+  const { choice } = metadataOf(location.table.wholeOf(location.slot, memory.now()));
+  return choice === LIFTED;
 }
 
+/** Returns a policy with the same limits, but without `blockFor`, which withOtherLimits() leaves out of its copy. */
 export const withoutBlock = memoize((policy: Policy) => withOtherLimits(policy, policy.limits));

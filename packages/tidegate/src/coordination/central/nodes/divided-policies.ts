@@ -1,4 +1,10 @@
-// The policies of a limiter that depend on the number of nodes: those with "share" or with "hybrid".
+// Tracks the policies of one limiter that depend on the number of nodes, and has the shared store count those nodes.
+// Two kinds of policy divide something among the nodes:
+// - With `onStoreFailure: "share"`, each node gets its share of the limit during an outage.
+// - With the coordination "hybrid", each node gets its share of the overshoot as credit.
+//
+// A node is normally a process, however many limiters it has. But each limiter gives credit by itself. So if a second
+// limiter of the process has the same "hybrid" policy, it must be counted as a further node.
 
 import type { Policy } from "../../../policy/policy.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
@@ -8,86 +14,118 @@ import { type IsDown, LiveNodes, type Member } from "./live-nodes.ts";
 import type { NodeCount } from "./node-count.ts";
 import type { ProcessNode } from "./process-node.ts";
 
-type Context = StoreContext & { readonly store: RemoteStore };
+interface DividedOptions extends StoreContext {
+  readonly store: RemoteStore;
+}
+
+interface Registration {
+  /** Announces the policy to the store. */
+  readonly announcer: LiveNodes;
+  readonly count: NodeCount;
+}
 
 export class DividedPolicies {
-  readonly #context: Context;
+  readonly #options: DividedOptions;
   readonly #node: ProcessNode;
   readonly #isDown: IsDown;
-  readonly #ofProcess: LiveNodes;
-  /** Each limiter has credit of its own, so a second one with the same policy must count as a node of its own. */
-  #ofLimiter: LiveNodes | undefined;
-  readonly #byName = new Map<string, { readonly nodes: LiveNodes; readonly count: NodeCount }>();
-  /** By name: the counts of the "hybrid" policies. */
-  readonly #creditCounts = new Map<string, NodeCount>();
+  /** Announces the process as a node. */
+  readonly #processAnnouncer: LiveNodes;
+  /** Announces this limiter as a further node, if that is needed. */
+  #limiterAnnouncer: LiveNodes | undefined;
+  /** By policy name. A policy's units, such as "api/tokens", share the entry "api". */
+  readonly #registrations = new Map<string, Registration>();
+  /** The counts of only the "hybrid" policies, by name, the oldest first. */
+  readonly #hybridCounts = new Map<string, NodeCount>();
 
-  constructor(context: Context, node: ProcessNode, isDown: IsDown) {
-    this.#context = context;
+  constructor(options: DividedOptions, node: ProcessNode, isDown: IsDown) {
+    this.#options = options;
     this.#node = node;
     this.#isDown = isDown;
-    this.#ofProcess = node.liveNodes.get(context.store) ?? this.#createNodes(node.member);
-    node.liveNodes.set(context.store, this.#ofProcess);
+
+    this.#processAnnouncer =
+      node.liveNodes.get(options.store) ?? this.#createAnnouncer(node.member);
+    node.liveNodes.set(options.store, this.#processAnnouncer);
   }
 
-  /** Adds or replaces a policy. */
-  set(policy: Policy): void {
-    const { store, onlyWatches, expectedNodes } = this.#context;
-    const name = withoutUnit(policy.name);
-    const isDivided = policy.onStoreFailure === "share" || policy.maxOvershoot > 0;
-    if (store.isServerless || onlyWatches || !isDivided) {
-      this.delete(name);
-      return;
-    }
-
-    const nodes = policy.maxOvershoot > 0 ? this.#claimCredit(name) : this.#ofProcess;
-    const before = this.#byName.get(name);
-    const count = nodes.join(name, expectedNodes, this.#isDown);
-    this.#byName.set(name, { nodes, count });
-    before?.nodes.leave(name, this.#isDown);
-
-    if (policy.maxOvershoot > 0) this.#creditCounts.set(name, count);
-    else this.#creditCounts.delete(name);
+  /** Returns the number of nodes that have a policy, at the last count. */
+  countOf(policy: Policy): number {
+    return this.#findCount(policy)?.value ?? this.#options.expectedNodes;
   }
 
-  delete(name: string): void {
-    this.#byName.get(name)?.nodes.leave(name, this.#isDown);
-    this.#byName.delete(name);
-    this.#creditCounts.delete(name);
-    if (this.#node.creditHolders.get(name) === this) this.#node.creditHolders.delete(name);
-  }
-
-  clear(): void {
-    for (const name of this.#byName.keys()) this.delete(name);
-  }
-
-  /** Undefined if the nodes of this policy are not counted. */
-  countOf({ name }: Policy): NodeCount | undefined {
-    return (this.#byName.get(name) ?? this.#byName.get(withoutUnit(name)))?.count;
+  /** Whether that number is recent, and the other nodes include this one in theirs. `now` is on the steady clock. */
+  isCertain(policy: Policy, now: number): boolean {
+    return this.#findCount(policy)?.isCertain(now) ?? false;
   }
 
   /** Whether "hybrid" lacks a certain count. Policies are announced together, so the oldest stands for all of them. */
   get awaitsCredit(): boolean {
-    const oldest = this.#creditCounts.values().next().value;
-    return oldest !== undefined && !oldest.isCertain(this.#context.clock.steady());
+    const oldest = this.#hybridCounts.values().next().value;
+    return oldest !== undefined && !oldest.isCertain(this.#options.clock.steady());
   }
 
-  /** See LiveNodes.wake(). */
+  /** Call it for each request. With some stores, a node without requests stops its announcements. */
   wake(): void {
-    this.#ofProcess.wake(this.#isDown);
-    this.#ofLimiter?.wake(this.#isDown);
+    this.#processAnnouncer.wake(this.#isDown);
+    this.#limiterAnnouncer?.wake(this.#isDown);
   }
 
+  /** Adds or replaces a policy. */
+  set(policy: Policy): void {
+    const { store, onlyWatches, expectedNodes } = this.#options;
+    const name = withoutUnit(policy.name);
+    const isHybrid = policy.maxOvershoot > 0;
+
+    const isDivided = isHybrid || policy.onStoreFailure === "share";
+    const isCountable = !store.isServerless && !onlyWatches;
+    if (!isDivided || !isCountable) {
+      this.delete(name);
+      return;
+    }
+
+    // Join before leaving, so that a replaced policy keeps its count.
+    const replaced = this.#registrations.get(name);
+    const announcer = isHybrid ? this.#claimCredit(name) : this.#processAnnouncer;
+    const count = announcer.join(name, expectedNodes, this.#isDown);
+    this.#registrations.set(name, { announcer, count });
+    replaced?.announcer.leave(name, this.#isDown);
+
+    if (isHybrid) this.#hybridCounts.set(name, count);
+    else this.#hybridCounts.delete(name);
+  }
+
+  delete(name: string): void {
+    this.#registrations.get(name)?.announcer.leave(name, this.#isDown);
+    this.#registrations.delete(name);
+    this.#hybridCounts.delete(name);
+
+    const { creditHolders } = this.#node;
+    if (creditHolders.get(name) === this) creditHolders.delete(name);
+  }
+
+  clear(): void {
+    for (const name of this.#registrations.keys()) this.delete(name);
+  }
+
+  #findCount({ name }: Policy): NodeCount | undefined {
+    // Most names have no unit, so the first lookup saves time.
+    const registration =
+      this.#registrations.get(name) ?? this.#registrations.get(withoutUnit(name));
+    return registration?.count;
+  }
+
+  /** The first limiter with a "hybrid" policy gets the credit of the process. Returns the announcer to use. */
   #claimCredit(name: string): LiveNodes {
     const { creditHolders } = this.#node;
     if (!creditHolders.has(name)) creditHolders.set(name, this);
-    if (creditHolders.get(name) === this) return this.#ofProcess;
-    this.#ofLimiter ??= this.#createNodes({ policies: new Map() });
-    return this.#ofLimiter;
+    if (creditHolders.get(name) === this) return this.#processAnnouncer;
+
+    this.#limiterAnnouncer ??= this.#createAnnouncer({ policies: new Map() });
+    return this.#limiterAnnouncer;
   }
 
-  #createNodes(member: Member): LiveNodes {
-    const { store, timer, scheduler, random, clock } = this.#context;
-    const steady = { now: clock.steady.bind(clock) };
-    return new LiveNodes({ store, timer, scheduler, random, member, clock: steady });
+  #createAnnouncer(member: Member): LiveNodes {
+    const { store, timer, scheduler, random, clock } = this.#options;
+    const steadyClock = { now: clock.steady.bind(clock) };
+    return new LiveNodes({ store, timer, scheduler, random, member, clock: steadyClock });
   }
 }

@@ -1,97 +1,116 @@
-// Counts the nodes that have each policy. A node announces itself about once a second, with one call for all its
-// policies. While the store is unavailable, the last counts stay in use.
+// Counts the nodes that have each policy, by heartbeats. About once a second, a node *announces* itself to the shared
+// store with its *roster*: the names of its policies. The store answers with the rosters of all nodes that have done so
+// recently. While the store is down, the last counts stay in use.
 
 import type { Random } from "../../../ports/random.ts";
 import type { RemoteStore, RosterCounts } from "../../../ports/shared-store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
 import { createSystemId } from "../../../runtime/system.ts";
-import type { Timing } from "../queue/tick.ts";
+import type { Timing } from "../queue/tick-context.ts";
 import { type TimedCall, withinTimeout } from "../queue/timeout.ts";
-import { ANNOUNCE_MS, GONE_MS, NodeCount } from "./node-count.ts";
+import { ANNOUNCE_MS, GONE_MS, MIN_JITTER, NodeCount } from "./node-count.ts";
 
-/** Timeout of an announcement. A client that the application provides may queue it for long, or lose its answer. */
-const ANSWER_MS = 30_000;
-/** Announcements after the last call, if the store has `restsWhenIdle`. */
-const IDLE_ANNOUNCEMENTS = 6;
-/** Separates the policy names in an announcement. A name cannot contain it. */
+/** A client that the application provides may queue an announcement for long, or lose its answer. */
+const TIMEOUT_MS = 30_000;
+/** If the store has `restsWhenIdle`, a node rests after this many announcements without a request. */
+const MAX_IDLE_ANNOUNCEMENTS = 6;
+/** Separates the names in a roster. A policy's name cannot contain it. */
 const SEPARATOR = ":";
 
-/** A node as it announces itself, on all of its connections. */
+/** The identity under which a node announces itself. Its connections share it, and each has its own LiveNodes. */
 export interface Member {
-  /** Created with the first policy, because a Worker has no random numbers while it loads. */
+  /** Created with the first policy, because a Cloudflare Worker has no random numbers while it loads. */
   id?: string;
-  /** By the name of a policy: the number of limiters that have it. */
+  /** By policy name: the number of the node's limiters that have the policy. */
   readonly policies: Map<string, number>;
 }
 
-export interface LiveNodesOptions extends Timing {
+interface LiveNodesOptions extends Timing {
   readonly store: RemoteStore;
   readonly member: Member;
   readonly random: Random;
 }
 
-/** Whether a limiter finds the store unavailable. Announcements are then skipped. */
+/** Whether a limiter finds the store unreachable. Announcements are then skipped. */
 export type IsDown = () => boolean;
 
 export class LiveNodes {
   readonly #options: LiveNodesOptions;
+  /** By policy name. */
   readonly #counts = new Map<string, NodeCount>();
   /** The highest count at the last answer. A new policy starts with it, because it may be added during an outage. */
-  #highest = 1;
-  #cancelNext: (() => void) | undefined;
-  #announcement: TimedCall<RosterCounts> | undefined;
-  /** Calls of `join` without a `leave`. */
-  #joined = 0;
-  /** The outage check of the limiter that made the last call. */
+  #highestCount = 1;
+  /** Calls of join() without a leave(). */
+  #joins = 0;
+  /** Several limiters share this object. The one with the latest request has the best view of the store. */
   #isDown: IsDown | undefined;
-  /** Announcements since the last call. */
-  #sinceCall = 0;
-  #isResting = true;
+
+  /** A node rests while it has no policy, or has been idle for long. */
+  #state: "announcing" | "resting" = "resting";
+  #idleAnnouncements = 0;
+  #cancelNext: (() => void) | undefined;
+  #latestAnnouncement: TimedCall<RosterCounts> | undefined;
 
   constructor(options: LiveNodesOptions) {
     this.#options = options;
   }
 
-  /** Adds a policy of a limiter, and returns its count. The first one starts the announcements. */
+  /** Adds a policy of a limiter, and returns its count. The first policy starts the announcements. */
   join(policy: string, expectedNodes: number, isDown: IsDown): NodeCount {
     const { member } = this.#options;
     member.id ??= createSystemId();
     member.policies.set(policy, (member.policies.get(policy) ?? 0) + 1);
-    const count = this.#counts.get(policy) ?? new NodeCount(this.#highest);
+
+    const count = this.#counts.get(policy) ?? new NodeCount(this.#highestCount);
     this.#counts.set(policy, count);
     count.expect(expectedNodes);
-    this.#joined += 1;
+
+    this.#joins += 1;
     this.wake(isDown);
     return count;
   }
 
-  /** Call it with each call of a limiter. A node that has rested joins like a new one, but with its last counts. */
+  /** Call it for each request. A node that has rested registers like a new one, but keeps its last counts. */
   wake(isDown: IsDown): void {
     this.#isDown = isDown;
-    this.#sinceCall = 0;
-    if (!this.#isResting || this.#joined === 0) return;
-    this.#isResting = false;
+    this.#idleAnnouncements = 0;
+    if (this.#state === "announcing" || this.#joins === 0) return;
+
+    this.#state = "announcing";
     for (const count of this.#counts.values()) count.resume();
     this.#announceSoon();
   }
 
-  /** Removes a policy of a limiter. After the last one, announces that this node leaves, and waits for no answer. */
+  /** Removes a policy of a limiter. The last one stops the announcements. */
   leave(policy: string, isDown: IsDown): void {
-    const { member, store } = this.#options;
-    const limiters = member.policies.get(policy)! - 1;
-    if (limiters > 0) member.policies.set(policy, limiters);
-    else for (const byName of [member.policies, this.#counts]) byName.delete(policy);
-    this.#joined -= 1;
-    if (this.#joined > 0) return;
+    const { policies } = this.#options.member;
+    const limiters = policies.get(policy)! - 1;
+    if (limiters > 0) {
+      policies.set(policy, limiters);
+    } else {
+      policies.delete(policy);
+      this.#counts.delete(policy);
+    }
+
+    this.#joins -= 1;
+    if (this.#joins > 0) return;
+
     this.#counts.clear();
-    if (this.#isResting) return;
-    this.#isResting = true;
+    if (this.#state === "announcing") this.#stop(isDown);
+  }
+
+  #stop(isDown: IsDown): void {
+    const { member, store } = this.#options;
+    this.#state = "resting";
     this.#cancelNext?.();
-    this.#announcement?.end(new Error("the limiter was closed"));
-    this.#announcement = undefined;
-    // If this fails, the other nodes stop counting this one after GONE_MS.
-    if (member.policies.size === 0 && !isDown())
-      store.announce(member.id!, 0, "").catch(() => undefined);
+    this.#latestAnnouncement?.end(new Error("the limiter was closed"));
+    this.#latestAnnouncement = undefined;
+
+    const isUsedElsewhere = member.policies.size > 0;
+    if (isUsedElsewhere || isDown()) return;
+
+    // A ttl of 0 removes the node at once. If this call fails, the others stop counting it after GONE_MS.
+    store.announce(member.id!, 0, "").catch(() => undefined);
   }
 
   /** Waits for a microtask, so that the first announcement has all policies of a new limiter. */
@@ -104,45 +123,77 @@ export class LiveNodes {
   }
 
   async #announce(): Promise<void> {
-    const { store, member, clock } = this.#options;
+    const { store, clock } = this.#options;
     const askedAt = clock.now();
-    const counts = [...this.#counts];
-    const announce = () =>
-      store.announce(member.id!, GONE_MS, [...member.policies.keys()].sort().join(SEPARATOR));
-    const call = this.#isDown?.() ? undefined : withinTimeout(ANSWER_MS, this.#options, announce);
-    this.#announcement = call;
-    const answer = call && (await call.answer.then(nodesByPolicy).catch(() => undefined));
-    // The node has left meanwhile.
-    if (this.#announcement !== call) return;
+    // A policy that joins while the call is in flight is not in this roster, so the answer is not about it.
+    const announced = new Map(this.#counts);
 
-    for (const [policy, count] of counts) {
-      if (answer?.has(policy)) count.update(answer.get(policy)!, askedAt, clock.now());
-      else count.interrupt();
+    const announcement = this.#isDown?.() ? undefined : this.#send();
+    this.#latestAnnouncement = announcement;
+
+    let answer: NodesByPolicy | undefined;
+    if (announcement !== undefined) {
+      answer = await announcement.answer.then(sumByPolicy).catch(() => undefined);
     }
-    if (answer) this.#highest = counts.reduce((max, [, { value }]) => Math.max(max, value), 1);
+    const hasStopped = this.#latestAnnouncement !== announcement;
+    if (hasStopped) return;
 
-    this.#sinceCall += 1;
-    this.#isResting = store.restsWhenIdle && this.#sinceCall >= IDLE_ANNOUNCEMENTS;
-    if (this.#isResting) return;
+    this.#updateCounts(announced, answer, askedAt);
 
-    // An answer ages from the time of its request, so the interval begins there too. Otherwise the answers of a busy
-    // store would expire before the next ones arrive, and each gap in the credit would keep that store busy.
-    const waitedMs = answer === undefined ? 0 : (clock.now() - askedAt) / 1_000;
-    this.#announceLater(waitedMs);
+    this.#idleAnnouncements += 1;
+    if (store.restsWhenIdle && this.#idleAnnouncements >= MAX_IDLE_ANNOUNCEMENTS) {
+      this.#state = "resting";
+      return;
+    }
+
+    // An answer ages from the time of its request, so the interval begins there too. Otherwise, the answers of a busy
+    // store would expire before the next ones arrive. "hybrid" would then give no credit, and keep that store busy.
+    const elapsedMs = answer === undefined ? 0 : (clock.now() - askedAt) / 1_000;
+    this.#announceLater(elapsedMs);
   }
 
-  /** Plans the next announcement. `waitedMs` is the part of the interval that has already passed. */
-  #announceLater(waitedMs: number): void {
+  #send(): TimedCall<RosterCounts> {
+    const { store, member } = this.#options;
+    const roster = [...member.policies.keys()].sort().join(SEPARATOR);
+    return withinTimeout(TIMEOUT_MS, this.#options, () =>
+      store.announce(member.id!, GONE_MS, roster),
+    );
+  }
+
+  #updateCounts(
+    counts: ReadonlyMap<string, NodeCount>,
+    answer: NodesByPolicy | undefined,
+    askedAt: number,
+  ): void {
+    let highest = 1;
+    for (const [policy, count] of counts) {
+      const nodes = answer?.get(policy);
+      if (nodes === undefined) count.interrupt();
+      else count.update(nodes, askedAt, this.#options.clock.now());
+
+      highest = Math.max(highest, count.value);
+    }
+    if (answer !== undefined) this.#highestCount = highest;
+  }
+
+  /** @param elapsedMs the part of the interval that has already passed. */
+  #announceLater(elapsedMs: number): void {
     const { timer, random } = this.#options;
-    const intervalMs = ANNOUNCE_MS * (0.75 + 0.25 * random.next());
-    const delayMs = Math.max(Math.ceil(intervalMs - waitedMs), 1);
+    const jitter = MIN_JITTER + (1 - MIN_JITTER) * random.next();
+    const delayMs = Math.max(Math.ceil(ANNOUNCE_MS * jitter - elapsedMs), 1);
     this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);
   }
 }
 
-function nodesByPolicy(rosters: RosterCounts): Map<string, number> {
-  const sums = new Map<string, number>();
-  for (const [roster, nodes] of rosters)
-    for (const policy of roster.split(SEPARATOR)) sums.set(policy, (sums.get(policy) ?? 0) + nodes);
+type NodesByPolicy = Map<string, number>;
+
+/** For example, 3 nodes with "api:login" and 2 with "api" make 5 for "api" and 3 for "login". */
+function sumByPolicy(rosters: RosterCounts): NodesByPolicy {
+  const sums: NodesByPolicy = new Map();
+  for (const [roster, nodes] of rosters) {
+    for (const policy of roster.split(SEPARATOR)) {
+      sums.set(policy, (sums.get(policy) ?? 0) + nodes);
+    }
+  }
   return sums;
 }

@@ -1,32 +1,48 @@
-// A node is a process, however many limiters it has. They announce one id, and so they must count the node's share of a
-// limit together during an outage. See docs/design/outages.md.
+// Makes the limiters of one process count as one node of a shared store. They announce themselves to the store under
+// one id. So during an outage they have one share of each limit, and must count it in the same memory.
+// docs/design/outages.md has the reasons.
 
+import { getOrCreate } from "../../../platform/collections.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
 import type { RemoteStore } from "../../../ports/shared-store.ts";
 import type { StoreContext } from "../../../ports/store.ts";
 import { InMemory } from "../../../stores/memory/memory-store.ts";
 import type { LiveNodes, Member } from "./live-nodes.ts";
 
-/** The part that the limiters of a process with the same store options have in common. */
+/** The state that the limiters with the same `nodeName` have in common. */
 export interface ProcessNode {
-  /** Has this node's counts while the store is unavailable. */
+  /** Keeps this node's counts while the store is down. */
   readonly memory: InMemory;
+  /** The id and the policies that the node announces. */
   readonly member: Member;
-  /** The limiters of one connection share their announcements. */
+  /** Sends the announcements, once for each connection to the store. */
   readonly liveNodes: WeakMap<RemoteStore, LiveNodes>;
-  /** By the name of a "hybrid" policy: the limiter that has the credit of this node. */
+  /** By the name of a "hybrid" policy: the one limiter that may give this node's credit. */
   readonly creditHolders: Map<string, object>;
   /** Removes a limiter from the node. The counts are discarded when the last one leaves. */
   leave(): void;
 }
 
-/** Returns the node of a limiter: a new one if it has no `nodeName`. */
+interface CountedNode extends ProcessNode {
+  limiters: number;
+}
+
+/** Adds a limiter to its node. Without a `nodeName`, the limiter is a node of its own. */
 export function joinNode(context: StoreContext): ProcessNode {
-  const { nodeName = "" } = context;
-  const nodes: Map<string, ProcessNode & { limiters: number }> = nodeName
-    ? sharedByCopies("nodes", () => new Map())
-    : new Map();
-  const node = nodes.get(nodeName) ?? {
+  const { nodeName } = context;
+  const node = nodeName ? findOrCreateNode(nodeName, context) : createNode(context);
+  node.limiters += 1;
+  return node;
+}
+
+function findOrCreateNode(name: string, context: StoreContext): CountedNode {
+  // A process may have loaded several copies of the library, and is still one node.
+  const nodes = sharedByCopies("nodes", () => new Map<string, CountedNode>());
+  return getOrCreate(nodes, name, () => createNode(context, () => nodes.delete(name)));
+}
+
+function createNode(context: StoreContext, onLastLeave?: () => void): CountedNode {
+  const node: CountedNode = {
     memory: new InMemory(context),
     member: { policies: new Map() },
     liveNodes: new WeakMap(),
@@ -34,10 +50,8 @@ export function joinNode(context: StoreContext): ProcessNode {
     limiters: 0,
     leave() {
       node.limiters -= 1;
-      if (node.limiters === 0) nodes.delete(nodeName);
+      if (node.limiters === 0) onLastLeave?.();
     },
   };
-  node.limiters += 1;
-  nodes.set(nodeName, node);
   return node;
 }

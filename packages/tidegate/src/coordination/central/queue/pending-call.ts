@@ -1,81 +1,98 @@
-// A call to a store, from its start to its answer.
+// One call to a store, from its start until its caller has an answer.
 //
-//   start ──► waiting ── its turn ──► sent ── the store's answer ──► answered
-//              │  ▲                   │ │
-//              │  └──── postponed ────┘ │
-//              └───────────┬────────────┘
-//                      giveUp() ──► outage: `onStoreFailure` decides
-//                               └─► overload: the call is shed, which denies a check
+//   waiting ── its turn in the queue ──► sent ── the store answers ──► over
+//      │ ▲                               │ │                            ▲
+//      │ └─── the store postpones it ────┘ │                            │
+//      └───────────────────────────────────┴──────── giveUp() ──────────┘
 //
-// A call waits for room in the window (call-queue.ts). tick.ts decides when it gives up, and why.
+// A call that gives up is answered by the fallback of its kind. Its Tick, the group of calls that began together, has
+// the timer and decides when to give up. The store's answer may still arrive after that, and is then "late".
 
 import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../../errors.ts";
-import type { Thenable } from "../../../ports/awaitable.ts";
+import type { Awaitable, Thenable } from "../../../ports/awaitable.ts";
 import type { Tick } from "./tick.ts";
 import type { Timeout } from "./timeout.ts";
 import type { Position } from "./waiting-calls.ts";
 
-/** Handles the results of one kind of calls. */
+/** Handles the results of one kind of call, such as checks. One object serves them all, so a call needs no closures. */
 export interface CallKind<Request, Answer> {
-  /** Returns an answer in place of the store's. The error is OVERLOADED if the call is shed. May throw. */
+  /** Returns an answer in place of the store's, or throws. The error is OVERLOADED if the store was only too busy. */
   fallback(request: Request, error: Error): Answer;
-  /**
-   * Called if the answer arrives in time.
-   * @param startedAt when the call was sent, in microseconds.
-   */
-  arrived?(request: Request, answer: Answer, startedAt: number): void;
+  /** Called if the answer arrives in time. `sentAt` is in microseconds. */
+  arrived?(request: Request, answer: Answer, sentAt: number): void;
   /** Called if the answer arrives after the fallback's. */
   late?(request: Request, answer: Answer): void;
 }
 
-/** "dropped" is any end that shows nothing about the store, such as an answer from memory. */
+/** "dropped" is any end that shows nothing about the store's health, such as an answer from memory. */
 export type CallEnd = "answered" | "failed" | "dropped";
 
 export type AnyCall = PendingCall<unknown, unknown>;
 
 /** The queue that sends a call. */
 export interface CallSender {
+  /** Called just before the call is over, so `isSent` still shows whether it was in flight. */
   ended(call: AnyCall, end: CallEnd): void;
-  /** Called if the store hands a call back. */
+  /** Called if the store hands a call back without having run it, as on a locked row. */
   postponed(call: AnyCall): void;
 }
 
 export class PendingCall<Request, Answer> {
   readonly kind: CallKind<Request, Answer>;
   readonly request: Request;
-  /** The store's answer or its fallback. */
+  /** The call's work for the store, as a number of plain checks. */
+  readonly weight: number;
+  /** The store's answer, or that of the fallback. */
   readonly answer: Promise<Answer>;
-  /** Whether the call has been answered or rejected. */
-  isOver = false;
-  /** Its queue sets these. The weight is its work for the store, as a number of plain checks. */
-  sender: CallSender | undefined;
-  weight = 0;
-  bytes = 0;
+
+  // Only the queue uses these two. They are stored here to save an object for each waiting call.
   position: Position<AnyCall> | undefined;
-  isSent = false;
-  sentAt: number;
+  heapBytes = 0;
+
+  readonly #sender: CallSender | undefined;
   readonly #tick: Tick;
   readonly #indexInTick: number;
-  #resolve!: (answer: unknown) => void;
-  #reject!: (error: unknown) => void;
+  #state: "waiting" | "sent" | "over" = "waiting";
+  #sentAt: number;
+  #resolveAnswer!: (answer: unknown) => void;
+  #rejectAnswer!: (error: unknown) => void;
 
-  /** @param maxQueueMs see Timeout.presentTick(). */
+  /** Only a queue passes the last three arguments. They are positional for speed, since each check creates a call. */
   constructor(
     timeout: Timeout,
     kind: CallKind<Request, Answer>,
     request: Request,
+    sender?: CallSender,
+    weight = 0,
     maxQueueMs?: number,
   ) {
     this.kind = kind;
     this.request = request;
-    // Not withResolvers(), which takes longer.
+    this.weight = weight;
+    this.#sender = sender;
+
+    // withResolvers() would be slower.
     this.answer = new Promise((resolve, reject) => {
-      this.#resolve = resolve as (answer: unknown) => void;
-      this.#reject = reject;
+      this.#resolveAnswer = resolve as (answer: unknown) => void;
+      this.#rejectAnswer = reject;
     });
+
     this.#tick = timeout.presentTick(maxQueueMs);
     this.#indexInTick = this.#tick.add(this);
-    this.sentAt = this.#tick.startedAt;
+    this.#sentAt = this.#tick.startedAt;
+  }
+
+  get isSent(): boolean {
+    return this.#state === "sent";
+  }
+
+  /** In microseconds. If the call did not have to wait, this is the start of its tick. */
+  get sentAt(): number {
+    return this.#sentAt;
+  }
+
+  get hasQueued(): boolean {
+    return !this.isSent || this.#sentAt !== this.#tick.startedAt;
   }
 
   get isOverdue(): boolean {
@@ -86,81 +103,96 @@ export class PendingCall<Request, Answer> {
     return this.#tick.awaitsCircuit;
   }
 
-  get hasQueued(): boolean {
-    return !this.isSent || this.sentAt !== this.#tick.startedAt;
+  get isTooLateToSend(): boolean {
+    return this.#tick.isLate;
   }
 
-  /** Marks a waiting call as sent. If it is too late for that, it gives up and returns false. */
-  takeTurn(now: number): boolean {
-    if (this.#tick.isLate) {
-      this.giveUp(this.#tick.deadlineError);
-      return false;
-    }
-    this.isSent = true;
-    this.sentAt = now;
+  markSentAtOnce(): void {
+    this.#state = "sent";
+  }
+
+  markSentAfterWait(now: number): void {
+    this.#state = "sent";
+    this.#sentAt = now;
     this.#tick.beginAttempt();
-    return true;
   }
 
-  /** Passes on the result of the store, and returns `this.answer`. */
-  wait(answer: Answer | Thenable<Answer>): Promise<Answer> {
-    const isLater = (answer as Partial<Thenable<Answer>>).then !== undefined;
-    const later = isLater ? (answer as Thenable<Answer>) : Promise.resolve(answer);
+  /** Waits for the store's result, and returns `this.answer`. */
+  wait(result: Awaitable<Answer>): Promise<Answer> {
+    const later: Thenable<Answer> = isThenable(result) ? result : Promise.resolve(result);
     later.then(
-      (value) => this.resolve(value),
-      (error) => this.reject(error),
+      (answer) => this.#receiveAnswer(answer),
+      (error) => this.receiveError(error),
     );
     return this.answer;
   }
 
-  /** Passes on the store's answer. */
-  resolve(answer: Answer): void {
-    if (this.isOver) {
-      this.#tick.reportLateAnswer(this.sentAt);
+  #receiveAnswer(answer: Answer): void {
+    if (this.#state === "over") {
+      this.#tick.reportLateAnswer(this.#sentAt);
       this.kind.late?.(this.request, answer);
       return;
     }
+
     this.#end("answered");
-    this.kind.arrived?.(this.request, answer, this.sentAt);
-    this.#resolve(answer);
+    this.kind.arrived?.(this.request, answer, this.#sentAt);
+    this.#resolveAnswer(answer);
   }
 
-  /** Ends the call after an error. If the store is unavailable, the fallback answers. */
-  reject(error: unknown): void {
-    if (error === POSTPONED && this.sender !== undefined) this.sender.postponed(this);
-    else if (error === OVERLOADED) this.giveUp(OVERLOADED);
-    else if (isUnavailable(error)) {
-      if (this.isOver) this.#tick.reportError(error, { isLate: true });
+  receiveError(error: unknown): void {
+    const isPostponed = error === POSTPONED && this.#sender !== undefined;
+
+    if (this.#state === "over") {
+      const isOnlyBusy = isPostponed || error === OVERLOADED;
+      if (isUnavailable(error) && !isOnlyBusy) this.#tick.reportLateError(error);
+    } else if (isPostponed) {
+      this.#state = "waiting";
+      this.#sender?.postponed(this);
+    } else if (isUnavailable(error)) {
       this.giveUp(error);
-    } else if (!this.isOver) {
+    } else {
+      // Any other error, such as that of an invalid request, is an answer of a healthy store.
       this.#end("answered");
-      this.#reject(error);
+      this.#rejectAnswer(error);
     }
   }
 
-  /** Answers a waiting call from memory. */
-  answerAlone(answer: Answer): void {
+  /** Ends a waiting call that no longer needs the store. */
+  answerFromMemory(answer: Answer): void {
     this.#end("dropped");
-    this.#resolve(answer);
+    this.#resolveAnswer(answer);
+  }
+
+  /** Ends a waiting call whose turn has come too late. */
+  expire(): void {
+    this.giveUp(this.#tick.deadlineError);
   }
 
   /** Answers with the fallback, unless the call is over. */
   giveUp(error: Error): void {
-    if (this.isOver) return;
+    if (this.#state === "over") return;
     this.#tick.reportError(error);
-    const isFailure = error !== OVERLOADED && !(error instanceof KeyUnavailableError);
-    this.#end(isFailure ? "failed" : "dropped", error);
+
+    // Neither overload nor a single damaged or locked key must open the circuit.
+    const isOutage = error !== OVERLOADED && !(error instanceof KeyUnavailableError);
+    this.#end(isOutage ? "failed" : "dropped", error);
+
     try {
-      this.#resolve(this.kind.fallback(this.request, error));
+      this.#resolveAnswer(this.kind.fallback(this.request, error));
     } catch (failure) {
-      this.#reject(failure);
+      this.#rejectAnswer(failure);
     }
   }
 
   #end(end: CallEnd, error?: Error): void {
-    this.isOver = true;
     this.#tick.remove(this.#indexInTick);
-    this.sender?.ended(this, end);
-    if (end !== "dropped") this.#tick.endAttempt(this.sentAt, error);
+    this.#sender?.ended(this, end);
+    this.#state = "over";
+
+    if (end !== "dropped") this.#tick.endAttempt(this.#sentAt, error);
   }
+}
+
+function isThenable<Answer>(result: Awaitable<Answer>): result is Thenable<Answer> {
+  return (result as Partial<Thenable<Answer>>).then !== undefined;
 }

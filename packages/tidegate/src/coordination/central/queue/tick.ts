@@ -1,190 +1,160 @@
-// The calls that began in one tick of the event loop. They share a timer, which is cheaper than a timer for each, and
-// they count as one result for their circuit.
+// The calls to a store that began in one tick of the event loop. They share a timer, which is cheaper than a timer for
+// each, and they count as one result for their circuit breaker.
 //
-//   start ──────────► timeout ──────────────► last fifth ──────────► deadline
-//                     the calls that remain   "late": no call        all calls end
-//                     are "overdue"           is sent any more
+// A call that has no answer at its timeout does not always fail, because the store may only be busy. It may then wait
+// until a later deadline:
 //
-// Without a queue, the timeout is the deadline. The rules: docs/design/overload.md.
+//   start ── "in time" ──► timeout ── "overdue" ──► last fifth ── "late" ──► deadline
+//
+//                      the store is silent          the store is busy
+//   at the timeout     outage, but a batch waits    the call waits, unless it is lost
+//   at the deadline    outage                       overload
+//
+// After an outage, the policy's `onStoreFailure` decides a check. After overload, the check is denied. If calls may not
+// queue for longer than their timeout, the timeout is the deadline. docs/design/overload.md has the reasons.
 
 import { OVERLOADED, reasonOf } from "../../../errors.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import type { Scheduler } from "../../../ports/scheduler.ts";
-import { STEPS, type Timer } from "../../../ports/timer.ts";
+import { STEPS } from "../../../ports/timer.ts";
+import { busyAnswersOf, isBusySince, type TickContext } from "./tick-context.ts";
 
-/** More calls in one tick are a batch, whatever the timeout is. A batch waits through a stall of the store. */
+/** More calls than this in one tick are a batch, such as a job that checks all its recipients. */
 const BATCH_CALLS = 500;
 
-/** The parts of a limiter that measure time. */
-export interface Timing {
-  readonly clock: Clock;
-  readonly timer: Timer;
-  readonly scheduler: Scheduler;
-}
-
-/**
- * Counts the results of calls, as a circuit does. The calls of a tick are sent together, so only the first result
- * counts: a store that answers some of them in time is not down, but has more to do than it can.
- */
-export interface ResultCounter {
-  /** Passed back with the results of the calls that begin now. */
-  readonly generation: number;
-  /** Whether the store gets no calls at present. */
-  readonly isOpen?: boolean;
-  succeeded?(generation: number, startedAt: number): void;
-  failed(generation: number, reason: string): void;
-  /** Called for each call that fails, and again if its own error arrives after the timeout. */
-  report?(error: Error, isLate: boolean): void;
-  /** Called for each answer that arrives after the timeout. */
-  answeredLate?(startedAt: number): void;
-  /** Called if a connection that calls wait for fails. */
-  unreachable?(reason: string): void;
-}
-
-/** The load on a store, which tells overload from an outage. */
-export interface Load {
-  /** How long a call may wait for a busy store, unless its timeout is longer. */
-  readonly maxQueueMs: number;
-  /** Number of answers that arrived in time at full load. */
-  readonly busyAnswers: number;
-  /** The send time of the most recently answered call. */
-  readonly answeredUpTo: number;
-  /** Whether the store waits for its turn on a lock. */
-  readonly isContended: boolean;
-  /** Counts a call that overload leaves without an answer. */
-  shed(): void;
-}
-
-/** The part of a Timeout that its ticks share. */
-export interface TickContext extends Timing {
-  readonly timeoutMs: number;
-  readonly load: Load | undefined;
-  readonly counter: ResultCounter | undefined;
-  noAnswer(): Error;
-  /** A watched tick gets onSilence() whenever the store has been silent for a whole timeout. */
-  watch(tick: Tick): void;
-  unwatch(tick: Tick): void;
-}
-
 interface TickCall {
-  /** Whether it has waited in the queue. */
+  /** Whether it has waited in the queue, or still does. */
   readonly hasQueued: boolean;
   giveUp(error: Error): void;
 }
 
 export class Tick {
+  /** In microseconds. */
   readonly startedAt: number;
   /** The time from the start to the deadline. */
-  readonly maxMs: number;
+  readonly maxWaitMs: number;
   readonly #context: TickContext;
   /** A finished call is replaced by undefined, so that it can be garbage-collected while the others wait. */
   readonly #calls: (TickCall | undefined)[] = [];
-  #unanswered = 0;
-  #isOverdue = false;
-  #isLate = false;
+  #openCalls = 0;
+  #phase: "in time" | "overdue" | "late" = "in time";
   #cancelTimer: (() => void) | undefined;
-  /** That of the load at the start, or at the last silence. */
+  /** The load's count at the start, or at the last silence. The store is busy if the count has risen since. */
   #busyAnswers: number;
   /** The circuit's generation when a call was last sent; undefined once that attempt has a result. */
-  #attempt: number | undefined;
+  #attemptGeneration: number | undefined;
 
-  constructor(context: TickContext, maxMs: number) {
+  constructor(context: TickContext, maxWaitMs: number) {
     this.#context = context;
     this.startedAt = context.clock.now();
-    this.maxMs = maxMs;
-    this.#busyAnswers = context.load?.busyAnswers ?? 0;
+    this.maxWaitMs = maxWaitMs;
+    this.#busyAnswers = busyAnswersOf(context.load);
     this.beginAttempt();
   }
 
   /** Returns the index for remove(). */
   add(call: TickCall): number {
-    this.#unanswered += 1;
+    this.#openCalls += 1;
     return this.#calls.push(call) - 1;
   }
 
   remove(index: number): void {
     this.#calls[index] = undefined;
-    this.#unanswered -= 1;
-    if (this.#unanswered > 0) return;
-    this.#cancelTimer?.();
-    this.#context.unwatch(this);
+    this.#openCalls -= 1;
+
+    if (this.#openCalls === 0) {
+      this.#cancelTimer?.();
+      this.#context.unwatch(this);
+    }
   }
 
-  // Time
+  // The timer
 
+  /** Whether the calls have outlasted their timeout. */
   get isOverdue(): boolean {
-    return this.#isOverdue;
+    return this.#phase !== "in time" && !this.#endsAtTimeout;
   }
 
-  /** A call that is sent this late might be charged, but not answered. */
+  /** Whether it is too late to send a call: the store might charge it, but could not answer before the deadline. */
   get isLate(): boolean {
-    return this.#isLate;
+    return this.#phase === "late";
+  }
+
+  get #endsAtTimeout(): boolean {
+    return this.maxWaitMs === this.#context.timeoutMs;
   }
 
   startTimer(): void {
-    if (this.#unanswered > 0) this.#awaitTimeout(1);
+    if (this.#openCalls > 0) this.#awaitTimeout(1);
   }
 
-  /** The timer runs in steps, so a pause of this process uses up only one of them. */
+  /** The timeout passes in steps, so that a pause of this process uses up only one of them. */
   #awaitTimeout(step: number): void {
     const { timer, scheduler, timeoutMs } = this.#context;
     // No timer is shorter than a millisecond.
     const steps = Math.min(STEPS, Math.ceil(timeoutMs));
-    const isDeadline = this.maxMs === timeoutMs;
-    this.#isLate = isDeadline && step === STEPS;
+    if (this.#endsAtTimeout && step === STEPS) this.#phase = "late";
+
     this.#cancelTimer = timer.after(timeoutMs / steps, () => {
-      if (step < steps) return this.#awaitTimeout(step + 1);
-      // If this process was blocked, answers may have arrived already: read them first.
-      scheduler.afterTick(() => {
-        if (isDeadline) this.#onDeadline();
-        else this.#onTimeout();
-        if (this.#unanswered > 0) this.#awaitDeadline();
-      });
+      if (step < steps) {
+        this.#awaitTimeout(step + 1);
+      } else {
+        // If this process was blocked, answers may have arrived already. Let it read them first.
+        scheduler.afterTick(() => this.#onTimeout());
+      }
     });
+  }
+
+  #onTimeout(): void {
+    if (this.#endsAtTimeout) {
+      this.#endAllCalls();
+      return;
+    }
+
+    this.#endCallsThatCannotWait();
+    if (this.#openCalls > 0) this.#awaitDeadline();
   }
 
   #awaitDeadline(): void {
     const { timer, scheduler, timeoutMs } = this.#context;
-    this.#isOverdue = true;
+    this.#phase = "overdue";
     this.#context.watch(this);
-    const leftMs = this.maxMs - timeoutMs;
-    const lateMs = Math.min(this.maxMs / STEPS, leftMs);
+
+    const leftMs = this.maxWaitMs - timeoutMs;
+    const lateMs = Math.min(this.maxWaitMs / STEPS, leftMs);
     this.#cancelTimer = timer.after(leftMs - lateMs, () => {
-      this.#isLate = true;
-      this.#cancelTimer = timer.after(lateMs, () => scheduler.afterTick(() => this.#onDeadline()));
+      this.#phase = "late";
+      this.#cancelTimer = timer.after(lateMs, () => scheduler.afterTick(() => this.#endAllCalls()));
     });
   }
 
   // Outage or overload
-  //
-  //                       the store is silent      the store is busy
-  //   at a timeout        outage; a batch waits    the call waits, unless it is lost
-  //   at the deadline     outage                   overload
 
+  /** Called if the store falls silent for a whole timeout while the calls are overdue. */
   onSilence(): void {
-    this.#busyAnswers = this.#context.load!.busyAnswers;
-    this.#onTimeout();
+    this.#busyAnswers = busyAnswersOf(this.#context.load);
+    this.#endCallsThatCannotWait();
   }
 
-  #onTimeout(): void {
-    for (const call of this.#calls) {
-      if (call === undefined) continue;
-      const mayWait = this.#isStoreBusy ? !this.#isLost(call) : this.#isBatch;
-      if (!mayWait) call.giveUp(this.#context.noAnswer());
-    }
-  }
-
-  #onDeadline(): void {
-    for (const call of this.#calls) call?.giveUp(this.deadlineError);
-  }
-
+  /** The error for a call that has no time left. */
   get deadlineError(): Error {
-    return this.#isStoreBusy ? OVERLOADED : this.#context.noAnswer();
+    return this.#isStoreBusy ? OVERLOADED : this.#context.timeoutError();
   }
 
   /** A batch waits for an open circuit to close, for as long as it can still be sent. */
   get awaitsCircuit(): boolean {
-    return this.#context.counter?.isOpen === true && this.#isBatch && !this.#isLate;
+    return this.#context.counter?.isOpen === true && this.#isBatch && !this.isLate;
+  }
+
+  #endCallsThatCannotWait(): void {
+    for (const call of this.#calls) {
+      if (call === undefined) continue;
+
+      const mayWait = this.#isStoreBusy ? !this.#isLost(call) : this.#isBatch;
+      if (!mayWait) call.giveUp(this.#context.timeoutError());
+    }
+  }
+
+  #endAllCalls(): void {
+    for (const call of this.#calls) call?.giveUp(this.deadlineError);
   }
 
   get #isBatch(): boolean {
@@ -195,41 +165,45 @@ export class Tick {
     return isBusySince(this.#context.load, this.#busyAnswers);
   }
 
-  /** Whether the store has answered a call that was sent over a step later. */
+  /** A call is lost if another has overtaken it: the store has answered a call that was sent over a step later. */
   #isLost({ hasQueued }: TickCall): boolean {
     const { load, timeoutMs } = this.#context;
     // A call that has queued was in flight for less than its timeout, and a pool of connections answers in any order.
+    // A call that waits for a lock is not lost either.
     if (hasQueued || load === undefined || load.isContended) return false;
-    return load.answeredUpTo - this.startedAt > (1_000 * timeoutMs) / STEPS;
+
+    const stepUs = (1_000 * timeoutMs) / STEPS;
+    return load.answeredUpTo - this.startedAt > stepUs;
   }
 
   // Results
 
   /** Call it when a call is sent. Only the first result after that counts for the circuit. */
   beginAttempt(): void {
-    this.#attempt = this.#context.counter?.generation;
+    this.#attemptGeneration = this.#context.counter?.generation;
   }
 
   /** @param failure undefined if the store has answered. */
   endAttempt(sentAt: number, failure: Error | undefined): void {
-    const generation = this.#attempt;
+    const generation = this.#attemptGeneration;
     if (generation === undefined) return;
-    this.#attempt = undefined;
-    if (failure === undefined) this.#context.counter?.succeeded?.(generation, sentAt);
-    else this.#context.counter?.failed(generation, reasonOf(failure));
+    this.#attemptGeneration = undefined;
+
+    const { counter } = this.#context;
+    if (failure === undefined) counter?.succeeded?.(generation, sentAt);
+    else counter?.failed(generation, reasonOf(failure));
   }
 
-  reportError(error: Error, { isLate = false } = {}): void {
+  reportError(error: Error): void {
     if (error === OVERLOADED) this.#context.load?.shed();
-    else this.#context.counter?.report?.(error, isLate);
+    else this.#context.counter?.report?.(error);
+  }
+
+  reportLateError(error: Error): void {
+    this.#context.counter?.reportLateError?.(error);
   }
 
   reportLateAnswer(sentAt: number): void {
     this.#context.counter?.answeredLate?.(sentAt);
   }
-}
-
-/** Whether a store has worked at full load since it had this many `busyAnswers`. */
-export function isBusySince(load: Load | undefined, busyAnswers: number): boolean {
-  return load !== undefined && (load.busyAnswers !== busyAnswers || load.isContended);
 }

@@ -1,73 +1,33 @@
-// The order of the calls that wait for a store. The calls of one key are a flow. Three classes take turns, so that none
-// starves:
+// Orders the calls that wait for a busy store, so that a flood on one key cannot starve the others. The calls of one
+// key are a *flow*. Three classes take turns:
 //
-//   urgent   permits, and units that go back    round robin by key
-//   sparse   the first few calls of each key    newest first, so a user does not wait for an earlier batch
-//   bulk     all keys with several calls        round robin by key, so a flood gets no more turns than a customer
+//   urgent   permits, and units that go back    round robin by flow
+//   sparse   the first few calls of each flow   newest first, so that a user does not wait for an earlier batch
+//   bulk     all flows with several calls       round robin by flow, so that a flood gets no more turns than a customer
 //
 // A call can be both sparse and bulk, and then takes the turn that comes first. Sources: deficit round robin (Shreedhar
-// and Varghese, 1995), sparse flows (RFC 8290), and adaptive LIFO (B. Maurer, "Fail at Scale", 2015).
-//
-// Invariants: each call is in its flow, and a sparse one also in the sparse list. A flow is in a round robin, unless it
-// has only ever had one sparse call. The calls of a flow are all urgent or none is, since its name has their purpose.
+// and Varghese, 1995) and sparse flows (RFC 8290).
 
 import { type Linked, LinkedList } from "../../../algorithms/state/linked-list.ts";
+import { Arrivals, type Entry, type WaitingCall } from "./arrivals.ts";
 
-/** The weight up to which the calls of a key are sparse: about the requests of one page. */
-const SPARSE_WEIGHT = 32;
-/** The weight that each class may send in its turn. */
+type CallClass = "urgent" | "sparse" | "bulk";
+
+/** The weight that each class may send in its turn. A plain check has a weight of 1. */
 const QUANTUM = { urgent: 16, sparse: 12, bulk: 4 };
 const NEXT_CLASS = { urgent: "sparse", sparse: "bulk", bulk: "urgent" } as const;
-/** One in this many calls is the oldest instead of the newest. Otherwise, some workers of a pool would starve. */
-const OLDEST_EVERY = 4;
-
-interface WaitingCall {
-  readonly weight: number;
-  /** Whether it has waited for longer than its timeout. */
-  readonly isOverdue: boolean;
-}
-
-interface Entry<Call> extends Linked<Entry<Call>> {
-  readonly call: Call;
-  /** Shared by the calls that arrived together. `first` is the oldest that still waits, and void once none does. */
-  readonly group: { readonly arrival: number; first: Entry<Call> | undefined };
-}
-
-/** Calls in the order of their arrival. The newest go first, but those that arrived together keep their order. */
-class Arrivals<Call extends WaitingCall> extends LinkedList<Entry<Call>> {
-  #turns = 0;
-
-  push(call: Call, arrival: number): Entry<Call> {
-    const { last } = this;
-    const group = last?.group.arrival === arrival ? last.group : { arrival, first: undefined };
-    const entry = { call, group, before: undefined, after: undefined };
-    group.first ??= entry;
-    this.insertAfter(last, entry);
-    return entry;
-  }
-
-  next(): Call {
-    const oldest = this.first!.call;
-    this.#turns += 1;
-    return this.#turns % OLDEST_EVERY === 0 && oldest.isOverdue
-      ? oldest
-      : this.last!.group.first!.call;
-  }
-
-  override remove(entry: Entry<Call>): void {
-    if (entry.group.first === entry) entry.group.first = entry.after;
-    super.remove(entry);
-  }
-}
+/** The calls of a flow are sparse up to this weight, which is about the requests of one web page. */
+const SPARSE_WEIGHT = 32;
 
 interface Flow<Call extends WaitingCall> extends Linked<Flow<Call>> {
   readonly name: string;
   readonly calls: Arrivals<Call>;
   weight: number;
-  /** Once in a round robin, it stays there until it is empty. */
+  /** Undefined while the flow has only ever had one sparse call. Once it joins, it stays until it is empty. */
   roundRobin: LinkedList<Flow<Call>> | undefined;
 }
 
+/** The place of a call in each list, so that it can be removed without a search. */
 export interface Position<Call extends WaitingCall> {
   readonly flow: Flow<Call>;
   readonly inFlow: Entry<Call>;
@@ -75,84 +35,111 @@ export interface Position<Call extends WaitingCall> {
 }
 
 export class WaitingCalls<Call extends WaitingCall> {
-  size = 0;
   readonly #flows = new Map<string, Flow<Call>>();
   readonly #classes = {
     urgent: new LinkedList<Flow<Call>>(),
     sparse: new Arrivals<Call>(),
     bulk: new LinkedList<Flow<Call>>(),
   };
-  /** The class that has its turn, and the weight that each may still send. */
-  #turn: keyof typeof QUANTUM = "urgent";
-  readonly #credits = { ...QUANTUM };
-  /** Equal for calls that arrive with no microtask between them. */
-  #arrival = 0;
-  #arriving: Promise<void> | undefined;
-  #longest: Flow<Call> | undefined;
+  #size = 0;
+  /** The heaviest flow that is not urgent. It is an estimate, because only add() updates it. */
+  #heaviest: Flow<Call> | undefined;
 
-  /** The call to shed if too many wait: one of a key that has a tenth of the queue, or else an old one. */
-  get victim(): Call {
-    const { sparse, bulk, urgent } = this.#classes;
-    const longest = this.#longest;
-    if (longest && 10 * longest.weight > this.size) return longest.calls.last!.call;
-    return (sparse.first ?? (bulk.first ?? urgent.first)!.calls.first!).call;
+  #turn: CallClass = "urgent";
+  /** The weight that each class may still send. A heavy call can make it negative, which shortens the next turn. */
+  readonly #deficits = { ...QUANTUM };
+
+  /** Calls that arrive with no microtask between them have arrived together, and share this id. */
+  #groupId = 0;
+  #isGroupOpen = false;
+
+  get size(): number {
+    return this.#size;
   }
 
-  add(call: Call, name: string, isUrgent: boolean): Position<Call> {
-    const { sparse, bulk, urgent } = this.#classes;
-    this.#arriving ??= Promise.resolve().then(() => {
-      this.#arriving = undefined;
-      this.#arrival += 1;
-    });
-    const flow = this.#flows.get(name) ?? this.#createFlow(name);
+  /** The calls with one `flowName` must either all be urgent, or none. */
+  add(call: Call, flowName: string, isUrgent: boolean): Position<Call> {
+    if (!this.#isGroupOpen) this.#openGroup();
+
+    const flow = this.#flows.get(flowName) ?? this.#createFlow(flowName);
     flow.weight += call.weight;
-    this.size += 1;
+    this.#size += 1;
+    if (!isUrgent && flow.weight > (this.#heaviest?.weight ?? 0)) this.#heaviest = flow;
+
+    const { sparse, bulk, urgent } = this.#classes;
     const isSparse = !isUrgent && flow.weight <= SPARSE_WEIGHT;
-    const isOnlySparse = isSparse && flow.calls.first === undefined;
-    if (flow.roundRobin === undefined && !isOnlySparse) {
+    const isLoneSparseCall = isSparse && flow.calls.first === undefined;
+    if (flow.roundRobin === undefined && !isLoneSparseCall) {
       flow.roundRobin = isUrgent ? urgent : bulk;
       flow.roundRobin.insertAfter(flow.roundRobin.last, flow);
     }
-    if (!isUrgent && flow.weight > (this.#longest?.weight ?? 0)) this.#longest = flow;
-    const inSparse = isSparse ? sparse.push(call, this.#arrival) : undefined;
-    return { flow, inFlow: flow.calls.push(call, this.#arrival), inSparse };
-  }
 
-  /** Returns the call whose turn it is. There must be one, and the caller must remove it. */
-  next(): Call {
-    const credits = this.#credits;
-    while (credits[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
-      credits[this.#turn] = Math.min(credits[this.#turn], 0) + QUANTUM[this.#turn];
-      this.#turn = NEXT_CLASS[this.#turn];
-    }
-    if (this.#turn === "sparse") return this.#classes.sparse.next();
-    const flows = this.#classes[this.#turn];
-    const flow = flows.first!;
-    flows.remove(flow);
-    flows.insertAfter(flows.last, flow);
-    return flow.calls.next();
-  }
-
-  /** Charges the present turn with a call that is sent. Calls that end without the store are free. */
-  charge({ weight }: Call): void {
-    this.#credits[this.#turn] -= weight;
+    const inSparse = isSparse ? sparse.push(call, this.#groupId) : undefined;
+    const inFlow = flow.calls.push(call, this.#groupId);
+    return { flow, inFlow, inSparse };
   }
 
   remove({ flow, inFlow, inSparse }: Position<Call>): void {
     if (inSparse !== undefined) this.#classes.sparse.remove(inSparse);
     flow.calls.remove(inFlow);
     flow.weight -= inFlow.call.weight;
-    this.size -= 1;
-    if (flow.calls.first !== undefined) return;
-    flow.roundRobin?.remove(flow);
-    this.#flows.delete(flow.name);
+    this.#size -= 1;
+
+    if (flow.calls.first === undefined) {
+      flow.roundRobin?.remove(flow);
+      this.#flows.delete(flow.name);
+    }
+  }
+
+  /** Advances to the call whose turn it is. A call must be waiting, and the caller must then remove it. */
+  pickNext(): Call {
+    const deficits = this.#deficits;
+    while (deficits[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
+      // A class cannot save up the rest of a turn that it did not need.
+      deficits[this.#turn] = Math.min(deficits[this.#turn], 0) + QUANTUM[this.#turn];
+      this.#turn = NEXT_CLASS[this.#turn];
+    }
+    if (this.#turn === "sparse") return this.#classes.sparse.pickNext();
+
+    // Round robin: serve the first flow, and move it to the end.
+    const flows = this.#classes[this.#turn];
+    const flow = flows.first!;
+    flows.remove(flow);
+    flows.insertAfter(flows.last, flow);
+    return flow.calls.pickNext();
+  }
+
+  /** Call it if the picked call is sent. A call that ends without the store costs its class nothing. */
+  chargeTurn({ weight }: Call): void {
+    this.#deficits[this.#turn] -= weight;
+  }
+
+  /** The call to shed if too many wait. A call must be waiting. */
+  get victim(): Call {
+    // A flow that fills a tenth of the queue is most likely the flood, and loses its newest call.
+    const heaviest = this.#heaviest;
+    if (heaviest !== undefined && 10 * heaviest.weight > this.#size) {
+      return heaviest.calls.last!.call;
+    }
+
+    // Otherwise an old call goes, and an urgent one only as the last resort.
+    const { sparse, bulk, urgent } = this.#classes;
+    const oldest = sparse.first ?? bulk.first?.calls.first ?? urgent.first?.calls.first;
+    return oldest!.call;
+  }
+
+  #openGroup(): void {
+    this.#isGroupOpen = true;
+    void Promise.resolve().then(() => {
+      this.#isGroupOpen = false;
+      this.#groupId += 1;
+    });
   }
 
   #createFlow(name: string): Flow<Call> {
-    const calls = new Arrivals<Call>();
     const flow = {
       name,
-      calls,
+      calls: new Arrivals<Call>(),
       weight: 0,
       roundRobin: undefined,
       before: undefined,

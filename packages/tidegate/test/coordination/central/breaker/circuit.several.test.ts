@@ -33,7 +33,7 @@ function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
   });
   /** Opens the circuit of a key. */
   const open = (key: string, one = policy) => {
-    const circuit = circuits.of(one, key);
+    const circuit = circuits.route(one, key);
     for (let time = 0; time < 5; time += 1) circuit.failed(circuit.generation, "gone");
     return circuit;
   };
@@ -42,20 +42,24 @@ function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
 
 test("a store with one node has one circuit for each timeout", () => {
   const { circuits, open } = createTestCircuits();
-  const circuit = circuits.of(policy, "a");
-  assert.equal(circuits.of(policy, "b"), circuit);
-  assert.equal(circuits.of(policyOf("50ms"), "a"), circuit, "the timeout counts, not the policy");
-  const slow = circuits.of(policyOf("1s"), "a");
+  const circuit = circuits.route(policy, "a");
+  assert.equal(circuits.route(policy, "b"), circuit);
+  assert.equal(
+    circuits.route(policyOf("50ms"), "a"),
+    circuit,
+    "the timeout counts, not the policy",
+  );
+  const slow = circuits.route(policyOf("1s"), "a");
   assert.notEqual(slow, circuit);
-  assert.equal(circuits.of(policy, "a", 1_000), slow, "by the timeout that is given");
-  assert.equal(circuits.of(policy, "a"), circuit);
+  assert.equal(circuits.route(policy, "a", 1_000), slow, "by the timeout that is given");
+  assert.equal(circuits.route(policy, "a"), circuit);
   open("a");
   assert.deepEqual([circuit.state, slow.state], ["open", "closed"]);
 });
 
 test("an unavailable node leaves the circuits of the others closed", () => {
   const { circuits, open, changes } = createTestCircuits({ cluster: true });
-  const stateOf = (key: string) => circuits.of(policy, key).state;
+  const stateOf = (key: string) => circuits.route(policy, key).state;
   assert.deepEqual([stateOf("a1"), stateOf("b1")], ["closed", "closed"]);
   open("a1");
   assert.deepEqual([stateOf("a2"), stateOf("b2")], ["open", "closed"]);
@@ -65,7 +69,7 @@ test("an unavailable node leaves the circuits of the others closed", () => {
 test("all circuits are open only if there is at least one and none is closed", async () => {
   const { circuits, open, timer, store } = createTestCircuits({ cluster: true });
   assert.equal(circuits.down !== undefined, false, "there are none");
-  circuits.of(policy, "b");
+  circuits.route(policy, "b");
   open("a");
   assert.equal(circuits.down !== undefined, false);
   open("b");
@@ -132,7 +136,7 @@ test("the error names the unavailable node and the time of the next probe", () =
   const cluster = createTestCircuits({ cluster: true });
   cluster.open("a");
   assert.deepEqual(
-    { ...cluster.circuits.of(policy, "a").openError() },
+    { ...cluster.circuits.route(policy, "a").createOpenError() },
     {
       name: "TidegateError",
       code: "STORE_UNAVAILABLE",
@@ -142,13 +146,13 @@ test("the error names the unavailable node and the time of the next probe", () =
     },
   );
   assert.equal(
-    cluster.circuits.of(policy, "a").openError().message,
+    cluster.circuits.route(policy, "a").createOpenError().message,
     "the store's node a is unavailable (gone); next probe in at most 50 ms",
   );
   const single = createTestCircuits();
   single.open("a");
   assert.equal(
-    single.circuits.of(policy, "a").openError().message,
+    single.circuits.route(policy, "a").createOpenError().message,
     "the store is unavailable (gone); next probe in at most 50 ms",
   );
 });
@@ -159,7 +163,7 @@ test("the error reports a probe in flight", async () => {
   open("a");
   await timer.advanceMs(50);
   assert.equal(
-    circuits.down?.openError().message,
+    circuits.down?.createOpenError().message,
     "the store is unavailable (gone); probe in flight",
   );
 });
@@ -192,19 +196,19 @@ test("a call that opens a circuit after stop() starts no probes", () => {
 /** Opens circuits to this many nodes, with names of one letter. */
 function fill({ circuits }: ReturnType<typeof createTestCircuits>, count: number, from = 0) {
   const keys = Array.from({ length: count }, (_, index) => String.fromCharCode(256 + from + index));
-  return keys.map((key) => circuits.of(policy, key));
+  return keys.map((key) => circuits.route(policy, key));
 }
 
 test("trap 8: of 10,000 circuits, the closed ones are dropped and stopped", () => {
   const one = createTestCircuits({ cluster: true });
-  const circuit = one.circuits.of(policy, "a");
+  const circuit = one.circuits.route(policy, "a");
   const open = one.open("b");
   const all = fill(one, 9_998);
   assert.equal(fill(one, 1)[0], all[0], "there is room for them");
-  one.circuits.of(policy, "c");
+  one.circuits.route(policy, "c");
   assert.notEqual(fill(one, 1)[0], all[0]);
-  assert.notEqual(one.circuits.of(policy, "a"), circuit);
-  assert.equal(one.circuits.of(policy, "b"), open, "which is still probed");
+  assert.notEqual(one.circuits.route(policy, "a"), circuit);
+  assert.equal(one.circuits.route(policy, "b"), open, "which is still probed");
   for (let time = 0; time < 9; time += 1) circuit.failed(circuit.generation, "late");
   assert.equal(one.timer.size, 1, "one that nobody knows any more probes nothing");
 });

@@ -28,7 +28,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     scheduler: { afterTick: (work) => void timer.after(0, work) },
     random: { next: () => 1 },
   });
-  const circuit = circuits.of(policy, "a");
+  const circuit = circuits.route(policy, "a");
   for (let call = 0; call < 5; call += 1) circuit.failed(circuit.generation, "down");
   return { circuits, circuit, timer };
 }

@@ -24,7 +24,7 @@ function createTestCircuit() {
   const store = createFaultyStore(clock);
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
-  circuit.generation = 7;
+  Object.defineProperty(circuit, "generation", { value: 7 });
   // Its timer would count as one of a timeout.
   circuit.report = () => undefined;
   circuit.succeeded = (generation) => void votes.push(`succeeded ${generation}`);
@@ -47,7 +47,7 @@ function ask(circuit: Circuit, fallback: (error: Error) => string = () => "inste
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const told: string[] = [];
   const call = new PendingCall<undefined, string>(
-    circuit.timeout,
+    circuit.channel.timeout,
     {
       fallback: (_request, error) => fallback(error),
       arrived: (_request, value) => void told.push(`arrived ${value}`),

@@ -1,0 +1,116 @@
+// Sends the probes of an open circuit breaker. A probe is a ping with a timeout. If the probe times out, its ping goes
+// on, and the late result shows whether the server is slow or down.
+//
+// Pings must not pile up: an application's Redis client may queue all commands during an outage, and send them when it
+// is over. So once eight pings are unanswered, only one probe in sixty is sent, about one every half minute. It cannot
+// be none, because those eight may be lost for good.
+
+import { reasonOf } from "../../../errors.ts";
+import type { StoreConnection } from "../../../ports/shared-store.ts";
+import { BACKGROUND } from "../../../ports/timer.ts";
+import type { Timing } from "../queue/tick-context.ts";
+import { NoAnswerError, type TimedCall, withinTimeout } from "../queue/timeout.ts";
+
+const MAX_UNANSWERED = 8;
+const MAX_SKIPPED = 59;
+
+interface ProbeTarget {
+  readonly server: string;
+  readonly timeoutMs: number;
+}
+
+interface ProberOptions extends Timing {
+  readonly store: Pick<StoreConnection, "connecting" | "ping">;
+}
+
+interface ProbeListener {
+  probeStarted(): void;
+  probeSucceeded(): void;
+  /** @param reason undefined after a timeout, because the reason is unknown until the ping ends. */
+  probeFailed(reason: string | undefined): void;
+  /** Each ping ends with one of these two, possibly long after its probe has failed. */
+  pingAnswered(startedAtUs: number): void;
+  pingFailed(reason: string): void;
+}
+
+export class Prober {
+  readonly #target: ProbeTarget;
+  readonly #options: ProberOptions;
+  readonly #listener: ProbeListener;
+  #cancelTimer: (() => void) | undefined;
+  #latestProbe: TimedCall<void> | undefined;
+  #unansweredPings = 0;
+  #skippedInARow = 0;
+  #isStopped = false;
+
+  constructor(target: ProbeTarget, options: ProberOptions, listener: ProbeListener) {
+    this.#target = target;
+    this.#options = options;
+    this.#listener = listener;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  probeAfter(delayMs: number): void {
+    if (this.#isStopped) return;
+    this.#cancelTimer = this.#options.timer.after(delayMs, () => void this.#probe(), BACKGROUND);
+  }
+
+  /** Sends the planned probe without waiting for its timer. */
+  probeNow(): void {
+    if (this.#isStopped) return;
+    this.#cancelTimer?.();
+    void this.#probe();
+  }
+
+  /** Ends the probe in flight, and sends no further ones. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    this.#latestProbe?.end(new Error("the circuit was stopped"));
+  }
+
+  async #probe(): Promise<void> {
+    this.#listener.probeStarted();
+
+    if (this.#unansweredPings >= MAX_UNANSWERED && this.#skippedInARow < MAX_SKIPPED) {
+      this.#skippedInARow += 1;
+      this.#listener.probeFailed(`no answer to ${this.#unansweredPings} probes yet`);
+      return;
+    }
+    this.#skippedInARow = 0;
+
+    try {
+      // The time to connect does not count against the timeout.
+      const connecting = this.#options.store.connecting();
+      if (connecting !== undefined) await connecting;
+
+      this.#latestProbe = withinTimeout(this.#target.timeoutMs, this.#options, () => this.#ping());
+      await this.#latestProbe.answer;
+    } catch (error) {
+      this.#listener.probeFailed(error instanceof NoAnswerError ? undefined : reasonOf(error));
+      return;
+    }
+
+    if (!this.#isStopped) this.#listener.probeSucceeded();
+  }
+
+  async #ping(): Promise<void> {
+    const { clock, store } = this.#options;
+    const startedAtUs = clock.now();
+
+    this.#unansweredPings += 1;
+    try {
+      await store.ping(this.#target.server);
+    } catch (error) {
+      this.#listener.pingFailed(reasonOf(error));
+      throw error;
+    } finally {
+      this.#unansweredPings -= 1;
+    }
+
+    this.#listener.pingAnswered(startedAtUs);
+  }
+}

@@ -1,0 +1,50 @@
+// Warns with TIDEGATE_STORE_SLOW if a store answers, but after the policy's timeout. It warns at most once a minute,
+// and only once for as long as the store's circuit breaker stays open.
+
+import { MAX_TIMEOUT_MS } from "../../../policy/policy.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { InternalTelemetry } from "../../../ports/telemetry.ts";
+
+const MUTED_US = 60_000_000;
+
+interface WarningOptions {
+  readonly clock: Clock;
+  readonly telemetry: InternalTelemetry | undefined;
+}
+
+export class SlowStoreWarning {
+  readonly #timeoutMs: number;
+  readonly #options: WarningOptions;
+  /** A time in microseconds, or an event. */
+  #mutedUntil: number | "circuit closes" = Number.NEGATIVE_INFINITY;
+
+  constructor(timeoutMs: number, options: WarningOptions) {
+    this.#timeoutMs = timeoutMs;
+    this.#options = options;
+  }
+
+  warn(tookMs: number, circuit: { readonly isOpen: boolean }): void {
+    const { clock, telemetry } = this.#options;
+    const now = clock.now();
+    if (this.#mutedUntil === "circuit closes" || now < this.#mutedUntil) return;
+    this.#mutedUntil = circuit.isOpen ? "circuit closes" : now + MUTED_US;
+
+    const message =
+      `The shared store answered after ${tookMs} ms. The timeout is ${this.#timeoutMs} ms, so onStoreFailure ` +
+      "applies instead. If the store is that slow or far away, set the policy's timeout to " +
+      `"${suggestTimeoutMs(tookMs)}ms", or use a closer store.`;
+    telemetry?.onWarning?.({ code: "TIDEGATE_STORE_SLOW", message });
+  }
+
+  /** Stays muted for another minute, because a store that is sometimes in time reopens the circuit soon. */
+  recordClosing(): void {
+    if (this.#mutedUntil === "circuit closes") {
+      this.#mutedUntil = this.#options.clock.now() + MUTED_US;
+    }
+  }
+}
+
+/** Returns twice the round trip, rounded up to 10 ms. */
+function suggestTimeoutMs(tookMs: number): number {
+  return Math.min(Math.ceil((2 * tookMs) / 10) * 10, MAX_TIMEOUT_MS);
+}

@@ -1,0 +1,111 @@
+// Decides a check or a peek of one key under the coordination "central". A cached denial answers first. Otherwise the
+// shared store does, unless it is down: the policy's `onStoreFailure` then decides.
+
+import type { Decision } from "../../decisions/decision.ts";
+import { OVERLOADED } from "../../errors.ts";
+import { nameOfPart } from "../../ports/parts.ts";
+import type { Operation, Part } from "../../ports/store.ts";
+import type { Circuit } from "./breaker/circuit.ts";
+import { reportLateCharge } from "./fallback/late-takes.ts";
+import { shedOutcome } from "./fallback/uncounted-outcomes.ts";
+import type { GuardContext } from "./guard-context.ts";
+import { HEAVY, LIGHT, type QueuedKind } from "./queue/call-queue.ts";
+
+/** The heap size of a waiting check. Measured with async hooks on, as under a tracer, which enlarges each promise. */
+const CHECK_BYTES = 1_200;
+
+/** A check or a peek, with the circuit breaker of its server. */
+interface RoutedCheck {
+  readonly operation: Operation;
+  readonly part: Part;
+  readonly circuit: Circuit;
+}
+
+export class GuardedChecks {
+  readonly #context: GuardContext;
+
+  /** Tells the server's queue how to send a check, and how to handle each way in which it can end. */
+  readonly #kind: QueuedKind<RoutedCheck, Decision> = {
+    bytes: CHECK_BYTES,
+    nameOf: ({ part }) => nameOfPart(part),
+    answerFromMemory: (check) => this.#decideFromMemory(check),
+    send: ({ operation, part }) => this.#context.store[operation](part),
+    arrived: (check, decision, sentAt) => this.#recordAnswer(check, decision, sentAt),
+    fallback: (check, error) =>
+      error === OVERLOADED ? this.#decideInOverload(check) : this.#decideInOutage(check),
+    late: (check, decision) => this.#reportLateAnswer(check, decision),
+  };
+
+  constructor(context: GuardContext) {
+    this.#context = context;
+  }
+
+  decide(operation: Operation, part: Part): Decision | Promise<Decision> {
+    const check = this.#route(operation, part);
+    this.#context.nodes.wake();
+
+    const decision = this.#decideFromMemory(check);
+    if (decision !== undefined) return decision;
+
+    const weight = part.policy.plain ? LIGHT : HEAVY;
+    return check.circuit.channel.send(this.#kind, check, weight, part.maxQueueMs);
+  }
+
+  /** Returns undefined if the store must be asked. */
+  checkNow(part: Part): Decision | undefined {
+    return this.#decideFromMemory(this.#route("check", part));
+  }
+
+  #route(operation: Operation, part: Part): RoutedCheck {
+    return { operation, part, circuit: this.#context.circuits.route(part.policy, part.key) };
+  }
+
+  #decideFromMemory(check: RoutedCheck): Decision | undefined {
+    if (check.circuit.isOpen) return this.#decideInOutage(check);
+
+    // A peek asks the store for as long as it can, because it must return the numbers of all limits.
+    return check.operation === "check" ? this.#findDenial(check.part, false) : undefined;
+  }
+
+  /** A peek must return the same as a check, so it uses the cache here too. */
+  #decideInOutage({ operation, part, circuit }: RoutedCheck): Decision {
+    const denial = this.#findDenial(part, true);
+    return denial ?? this.#context.answers.decide(operation, part, circuit.untilProbeMs);
+  }
+
+  /** The check is denied in any case, but a cached denial has the true time to retry. */
+  #decideInOverload({ part }: RoutedCheck): Decision {
+    const { denials, clock } = this.#context;
+    const now = clock.now();
+    const denial = denials.find(part.policy, part.key, part.cost, now, true);
+    return denial ?? shedOutcome([part], now).decision;
+  }
+
+  /** @param isStoreDown whether the store gives no answer. Older denials then count too. */
+  #findDenial({ policy, key, cost }: Part, isStoreDown: boolean): Decision | undefined {
+    const { denials, clock } = this.#context;
+    // For speed: most checks need not read the clock.
+    if (denials.isEmpty) return undefined;
+
+    return denials.find(policy, key, cost, clock.now(), isStoreDown);
+  }
+
+  #recordAnswer({ operation, part }: RoutedCheck, decision: Decision, sentAt: number): void {
+    const { answers, denials } = this.#context;
+    const { policy, key, cost } = part;
+
+    answers.observe(policy, key, decision, sentAt);
+    if (operation === "check" && !decision.allowed) {
+      denials.add(policy, key, cost, decision, sentAt);
+    }
+  }
+
+  /** The caller already has the fallback's answer, but the store may have charged the key. */
+  #reportLateAnswer({ operation, part }: RoutedCheck, decision: Decision): void {
+    // Beyond its limits, a shadow policy allows requests but charges nothing.
+    const isWithinLimits = decision.allowed && !decision.shadow;
+    if (operation === "check" && isWithinLimits && part.cost > 0) {
+      reportLateCharge(this.#context.telemetry, decision);
+    }
+  }
+}
