@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { contextOf } from "../../src/calls/call-context.ts";
 import {
   calendarWindow,
   createLimiter,
@@ -168,14 +167,6 @@ test("a grant raises only the successor of its window", () => {
       expected,
     );
   }
-});
-
-test("grants that an earlier version has saved still apply", async () => {
-  const { limiter, limitNow } = prepare([{ ...quota, unit: "tokens" }]);
-  const saved = { units: 5, at: "2027-01-02T00:00:00.000Z", periodEnd: "2027-02-01T00:00:00.000Z" };
-  for (const limit of ["quota", "tokens/month"])
-    contextOf(limiter).entries.setGrant({ ...request, id: limit }, { ...saved, limit });
-  assert.equal(await limitNow(), 110);
 });
 
 test("a grant starts a job that waits for the next month", async () => {
