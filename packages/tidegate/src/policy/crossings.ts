@@ -1,7 +1,10 @@
-// The crossings of a policy's `thresholds`. They need no state: a store returns the levels of a key before and after
-// each atomic step. See docs/design/algorithms.md.
+// Finds the calls with which a key crosses one of the `thresholds` of its policy, such as 80 % of a monthly quota.
+//
+// This needs no state of its own. A store returns the key's levels before and after each atomic step, so exactly one
+// step passes a threshold. Example: under a limit of 100, the step from 78 to 83 units crosses "80%", and the step from
+// 83 to 85 does not. See docs/design/algorithms.md.
 
-import { windowEnd, windowStart } from "../algorithms/dispatch.ts";
+import { type CompiledLimit, windowEnd, windowStart } from "../algorithms/dispatch.ts";
 import { startOf } from "../algorithms/state/holds.ts";
 import { formatInstant, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import type { Policy } from "./policy.ts";
@@ -32,34 +35,44 @@ export interface Crossing {
 /** By limit: the units in use, without those that reservations hold. Empty for a policy without thresholds. */
 export type KeyLevels = readonly number[];
 
-/** Returns the fewest units that reach a share of a limit. */
-export function unitsAt(share: number, limit: number): number {
-  // In doubles, 0.07 × 100 is above 7.
-  return Math.ceil(share * limit * (1 - 2 ** -51));
-}
-
 interface PolicyKey {
   readonly policy: Policy;
   readonly key: string;
 }
 
-/** Returns the thresholds that a step has reached. @param stateOf returns the key's state, for its periods. */
+/**
+ * Returns the thresholds that a step from the levels `before` to the levels `after` has reached.
+ * @param stateOf returns the key's state. Most steps cross nothing, so it is only called for the period of a crossing.
+ */
 export function findCrossings(
   { policy, key }: PolicyKey,
   before: KeyLevels,
   after: KeyLevels,
   stateOf: () => State,
 ): Crossing[] {
-  const crossed: Crossing[] = [];
+  const crossings: Crossing[] = [];
   for (const [index, used] of after.entries()) {
-    for (const threshold of policy.thresholds![index]!) {
+    for (const threshold of thresholdsOf(policy, index)) {
       const units = unitsAt(threshold, policy.limits[index]!.limit);
-      if (before[index]! >= units || used < units) continue;
+      const wasReached = before[index]! >= units;
+      if (wasReached || used < units) continue;
+
       const state = stateOfLimit(policy.limits, stateOf(), index);
-      crossed.push(createCrossing({ policy, key }, state, { threshold, used }));
+      crossings.push(createCrossing({ policy, key }, state, { threshold, used }));
     }
   }
-  return crossed;
+  return crossings;
+}
+
+/** Only a policy with thresholds has levels. */
+function thresholdsOf({ thresholds }: Policy, limitIndex: number): readonly number[] {
+  return thresholds![limitIndex]!;
+}
+
+/** Returns the fewest units that reach a share of a limit. */
+export function unitsAt(share: number, limit: number): number {
+  // In doubles, 0.07 × 100 is slightly above 7, and would be rounded up to 8. The last factor removes such an error.
+  return Math.ceil(share * limit * (1 - 2 ** -51));
 }
 
 function createCrossing(
@@ -67,36 +80,49 @@ function createCrossing(
   state: State,
   { threshold, used }: Pick<Crossing, "threshold" | "used">,
 ): Crossing {
-  const { name, suffix, limits, limitNames } = policy;
-  const limit = limits[state.index]!;
-  const ownStart = startOf(limit, state);
-  const start = ownStart ?? windowStart(limit, state.now);
+  const limit = policy.limits[state.index]!;
+  const { start, end } = periodOf(limit, state);
+  const nameWithoutUnit = policy.name.slice(0, policy.name.length - policy.suffix.length);
   return {
-    policy: name.slice(0, name.length - suffix.length),
+    policy: nameWithoutUnit,
     key,
-    limitName: limitNames[state.index]!,
+    limitName: policy.limitNames[state.index]!,
     threshold,
     limit: limit.limit,
     used,
     periodStart: formatInstant(start),
-    periodEnd: formatInstant(
-      ownStart === undefined ? start + limit.windowUs : windowEnd(limit, state),
-    ),
+    periodEnd: formatInstant(end),
   };
 }
 
-/** Returns the crossings whose thresholds later levels still reach, with their numbers. */
+function periodOf(limit: CompiledLimit, state: State): { start: number; end: number } {
+  const ownStart = startOf(limit, state);
+  if (ownStart !== undefined) return { start: ownStart, end: windowEnd(limit, state) };
+
+  // A sliding window or a log has no periods, so it reports those of a fixed window of its length.
+  const start = windowStart(limit, state.now);
+  return { start, end: start + limit.windowUs };
+}
+
+/**
+ * For a call whose units were rolled back: returns those of its crossings that the new `levels` still reach, with
+ * `used` brought up to date. Other calls may have added units meanwhile, and none of them has reported the crossing.
+ */
 export function stillReached(
-  earlier: readonly Crossing[],
-  { limitNames, thresholds }: Policy,
+  crossings: readonly Crossing[],
+  policy: Policy,
   levels: KeyLevels,
 ): Crossing[] {
-  return levels.flatMap((used, index) =>
-    thresholds![index]!.flatMap((share) => {
-      const crossing = earlier.findLast(
-        ({ limitName, threshold }) => limitName === limitNames[index] && threshold === share,
+  const reached: Crossing[] = [];
+  for (const [index, used] of levels.entries()) {
+    for (const share of thresholdsOf(policy, index)) {
+      const crossing = crossings.findLast(
+        ({ limitName, threshold }) => limitName === policy.limitNames[index] && threshold === share,
       );
-      return crossing && used >= unitsAt(share, crossing.limit) ? [{ ...crossing, used }] : [];
-    }),
-  );
+      if (crossing !== undefined && used >= unitsAt(share, crossing.limit)) {
+        reached.push({ ...crossing, used });
+      }
+    }
+  }
+  return reached;
 }

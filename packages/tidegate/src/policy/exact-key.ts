@@ -1,7 +1,7 @@
-// Overrides take patterns, but `reset` and `block` take one exact key. A key that looks like a pattern gets a warning
-// and no error, because callers can choose such a key, and their requests must not fail.
+// Warns of a likely mistake: overrides take patterns such as "vip-*", but `reset` and `block` take one exact key. It is
+// only a warning, because an application's callers can choose such a key, and their requests must not fail.
 
-/** Without the key, which may be secret or personal. */
+/** The message leaves out the key, which may be secret or personal. */
 export const EXACT_KEY_WARNING = {
   code: "TIDEGATE_EXACT_KEY",
   message:
@@ -10,7 +10,11 @@ export const EXACT_KEY_WARNING = {
     "override.",
 };
 
-/** An IPv6 network is left out, because it is the usual key of one client. */
+const WILDCARD = /\*/;
+/** Such as "10.0.0.0/8". */
+const IPV4_RANGE = /^(\d+\.){3}\d+\/\d+$/;
+
+/** An IPv6 network does not count as a pattern, because it is the usual key of one client. */
 export function looksLikePattern(key: string): boolean {
-  return /\*|^(\d+\.){3}\d+\/\d+$/.test(key);
+  return WILDCARD.test(key) || IPV4_RANGE.test(key);
 }

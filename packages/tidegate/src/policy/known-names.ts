@@ -1,7 +1,19 @@
-// Types by which the compiler checks the policy, the plan and the units of a request.
+// Types by which the compiler checks the policy, the plan and the units of a request. They have no effect at run time.
 //
-// One rule holds throughout: a literal must be a known name, and a value of the type `string` is checked at run time.
-// To tell the two apart, each call infers the types of its request. `string extends Given` is true only for `string`.
+//   const limiter = createLimiter({ policies: { api: { limits, plans: { pro } } } });
+//   limiter.check({ policy: "api", plan: "pro", key });      // compiles
+//   limiter.check({ policy: "apl", key });                   // an error: there is no such policy
+//   limiter.check({ policy: nameFromDatabase, key });        // compiles: a `string` is checked at run time
+//
+// NamesOf collects the names from the options, and KnownKey and KnownRequest build the type of a request from them. To
+// tell a literal from a `string`, each call infers the types of its own request. The type parameters are:
+//
+//   Names                  the KnownNames of all policies, as a union
+//   Default                the name of the default policy; `never` if there is none
+//   Policy, Plan, Limits   the types of these fields in one request; `never` if it leaves them out
+//
+// Two idioms recur. `string extends T` is true for `string`, but not for a literal. `[T] extends [never]` tests for
+// `never`; without the brackets, the condition would apply to each member of a union, of which `never` has none.
 
 import type { CheckRequest, Cost, KeyRequest } from "./request.ts";
 
@@ -24,6 +36,7 @@ export type NamesOf<Policies> = Extract<
   KnownNames
 >;
 
+/** All lists of limits in a policy: its own, and those of its plans and overrides. */
 type LimitLists<Policy> =
   | Field<Policy, "limits">
   | Values<Field<Policy, "plans">>
@@ -45,19 +58,22 @@ export type NamesIn<Names extends KnownNames, Policy extends string> = [
   ? Names
   : Named<Names, Policy>;
 
-// The template turns the member of an enum into its string.
+// Selects the KnownNames of one policy. The template turns the member of an enum into its string.
 type Named<Names, Policy extends string> = Policy extends string
   ? Names & { readonly policy: `${Policy}` }
   : never;
 
-/** A cost in these units. Without any, a literal must be a number. */
+/**
+ * A cost in these units. Without any, a literal must be a number: the placeholder "(no unit)" avoids the type `{}`,
+ * which would accept every object.
+ */
 export type CostIn<Unit extends string> = string extends Unit
   ? Cost
   : number | { readonly [Name in [Unit] extends [never] ? "(no unit)" : Unit]?: number };
 
 /** The policies that a request may name. They include `undefined` if it may leave out its `policy`. */
 export type PolicyIn<Names extends KnownNames, Default, Policy extends string> = [
-  // Through the tuple, hovers show the names instead of this alias.
+  // The tuple, and the `[0]` that unwraps it, make hovers show the names instead of this alias.
   | Names["policy"]
   | OneOf<never, Policy>
   | ([Default | OneOf<never, Policy>] extends [never] ? never : undefined),
@@ -67,6 +83,7 @@ export type PolicyIn<Names extends KnownNames, Default, Policy extends string> =
 export type KeyWith<Policy, Plan> = KeyRequest & {
   readonly policy?: Policy | undefined;
   readonly plan?: Plan | undefined;
+  // The next line requires `policy`, unless `Policy` includes undefined.
 } & ({ readonly policy: string } | (undefined extends Policy ? unknown : never));
 
 /** A {@link CheckRequest} with one of these policies, plans and costs. */
@@ -87,8 +104,11 @@ export type KnownKey<
 > = KeyWith<PolicyIn<Names, Default, Policy>, OneOf<NamesIn<Names, Policy>["plan"], Plan>>;
 
 /**
- * A {@link CheckRequest} with known names. Hovers and errors show only the branches that apply, so the usual requests
- * have short names. The last branch is for a plan of the type `string`, and for `Limits`, which may have any unit.
+ * A {@link CheckRequest} with known names. It has three forms, because hovers and errors show only those that apply,
+ * and the usual requests should have short names:
+ * 1. RequestFor, if no policy has plans or units.
+ * 2. RequestWith, with the plans and units of the request's policy, otherwise.
+ * 3. In addition, a form for a request whose plan is a `string`, or that brings `limits`, which may have any unit.
  */
 export type KnownRequest<
   Names extends KnownNames,

@@ -1,15 +1,18 @@
-// The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
-// so the limits of each unit become a Policy of their own.
+// A limit set is the list of limits that applies to a request: that of its policy, of a plan, or of an override.
+//
+// The limits of a set may count different units, such as requests and tokens. But a store takes the same cost from all
+// limits that it decides together. So the set is split into one `Policy` for each unit: "chat" and "chat/tokens".
 
 import { buildPolicy, isNever, type NamedLimits, type Policy } from "./policy.ts";
 import type { PolicyBase } from "./policy-options.ts";
 import type { Cost } from "./request.ts";
 
-/** The origin of a list of limits. */
+/** Where a list of limits comes from. */
 export interface LimitOrigin {
+  /** The name and the settings of its policy. */
   readonly base: PolicyBase;
   readonly plan: string | undefined;
-  /** See Policy.choice. */
+  /** If the request chose these limits: the name of the plan, or the list as JSON. Otherwise "". */
   readonly choice: string;
 }
 
@@ -17,7 +20,7 @@ export interface LimitOrigin {
 export interface LimitSet extends LimitOrigin, NamedLimits {
   /** One for each unit. */
   readonly policies: readonly Policy[];
-  /** Only if grants have raised these limits. */
+  /** If a key's grants have raised these limits: the set without them. */
   readonly withoutGrants?: LimitSet;
 }
 
@@ -28,14 +31,16 @@ export function createLimitSet(
 ): LimitSet {
   const units = new Set(limits.map(({ unit }) => unit));
   const policies = [...units].map((unit) => {
-    const hasUnit = (_: unknown, index: number) => limits[index]!.unit === unit;
-    const ofUnit = { limits: limits.filter(hasUnit), names: names.filter(hasUnit) };
+    const ofUnit = {
+      limits: limits.filter((limit) => limit.unit === unit),
+      names: names.filter((_, index) => limits[index]!.unit === unit),
+    };
     return buildPolicy(base, ofUnit, { unit, choice });
   });
   return { base, plan, choice, limits, names, policies };
 }
 
-/** Returns the part of a cost that a policy counts; undefined if the cost does not name its unit. */
+/** Returns the part of a cost that a policy counts. That is undefined if the cost is an object without its unit. */
 export function unitsOf(
   { unit }: { readonly unit?: string | undefined },
   cost: Cost,
@@ -44,7 +49,10 @@ export function unitsOf(
   return unit !== undefined && Object.hasOwn(cost, unit) ? cost[unit] : undefined;
 }
 
-/** Returns the units that a request takes from a policy. */
+/**
+ * Returns the units that a request takes from a policy. `{ tokens: 500 }` takes 500 from the limits of tokens, 1 from
+ * those without a unit, and 0 from all others.
+ */
 export function costOf(policy: { readonly unit?: string | undefined }, cost: Cost = 1): number {
   return unitsOf(policy, cost) ?? (policy.unit === undefined ? 1 : 0);
 }
@@ -54,7 +62,7 @@ export function couldAllow({ policies }: LimitSet, cost: Cost): boolean {
   return policies.every((policy) => policy.shadow || !isNever(policy, costOf(policy, cost)));
 }
 
-/** Sorts the numbers of limits, which come by unit, into the order in which the limits were written. */
+/** Stores report on limits unit by unit. This sorts such reports, in place, into the written order of the limits. */
 export function inOrderOf<Named extends { name: string }>(
   { names }: LimitSet,
   limits: Named[],

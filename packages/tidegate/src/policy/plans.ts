@@ -1,4 +1,8 @@
-// Limits that a request or an override chooses: the plans of a policy, and lists that requests bring along.
+// The two ways in which a request gets other limits than its policy's own: it names one of the policy's plans, such as
+// "pro", or it brings a list of limits, as from a database.
+//
+// A store keeps this "choice" with the key, as a string: the name of the plan, or the list as JSON. So a later call can
+// find the limits under which the key was last charged.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
@@ -12,104 +16,144 @@ import { readLimits } from "./policy.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import { type LimitChoice, requestError } from "./request.ts";
 
-/** The limits of each plan, as a request chooses them and as an override assigns them. */
-export type Plans = ReadonlyMap<string, { readonly chosen: LimitSet; readonly assigned: LimitSet }>;
+/** The limits of a plan. The two sets differ only in their `choice`, which is "" if an override assigns the plan. */
+export interface Plan {
+  readonly chosen: LimitSet;
+  readonly assigned: LimitSet;
+}
 
-/** Lists of requests that are cached for one policy. Each takes a few kilobytes. */
+export type Plans = ReadonlyMap<string, Plan>;
+
+/** How many lists that requests have brought are cached for one policy. Each takes a few kilobytes. */
 const MAX_LISTS = 1_000;
-/** Maximum length of such a list as JSON. Stores keep it with the key. */
+/** Maximum length of such a list as JSON. */
 const MAX_LIST_LENGTH = 2_000;
+const PRINTABLE_ASCII = /^[ -~]*$/;
 
-/** @throws TidegateError INVALID_OPTION */
-export function createPlans(standard: LimitSet, plans: PolicyOptions["plans"] = {}): Plans {
-  const { name } = standard.base;
-  const path = ["policies", name, "plans"];
-  if (!isRecord(plans))
-    throw optionError(path, "an object with a list of limits for each plan", plans);
-  return new Map(
-    Object.entries(plans).map(([plan, written]) => {
-      const limits = readLimits(name, [...path, plan], written);
-      const assigned = createLimitSet(
-        { ...standard, plan: validateName([...path, plan], plan) },
-        limits,
-      );
-      return [plan, { assigned, chosen: createLimitSet({ ...assigned, choice: plan }, limits) }];
-    }),
-  );
+/**
+ * Compiles the option `plans`.
+ * @param standard the policy's own limits.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function createPlans(standard: LimitSet, written: PolicyOptions["plans"] = {}): Plans {
+  const { base, choice } = standard;
+  const path = ["policies", base.name, "plans"];
+  if (!isRecord(written)) {
+    throw optionError(path, "an object with a list of limits for each plan", written);
+  }
+
+  const plans = new Map<string, Plan>();
+  for (const [plan, list] of Object.entries(written)) {
+    const limits = readLimits(base.name, [...path, plan], list);
+    validateName([...path, plan], plan);
+    plans.set(plan, {
+      assigned: createLimitSet({ base, plan, choice }, limits),
+      chosen: createLimitSet({ base, plan, choice: plan }, limits),
+    });
+  }
+  return plans;
 }
 
 /** @throws TidegateError with `code` if there is no such plan. */
-export function findPlan(plans: Plans, field: FieldName, name: string, code?: ErrorCode) {
+export function findPlan(plans: Plans, field: FieldName, name: string, code?: ErrorCode): Plan {
   const plan = plans.get(name);
   if (plan !== undefined) return plan;
+
   const names = [...plans.keys()];
   const expected = names.length > 0 ? joinWords(names) : "left out: the policy has no plans";
   const remedy = didYouMean(name, names);
+  // A caller in JavaScript may pass anything. Only a string can be the name of a plan that is missing.
   const isUnknownPlan = typeof name === "string";
   throw invalid({ path: pathOf(field), expected, got: show(name), remedy, isUnknownPlan }, code);
 }
 
-/**
- * Creates a function that returns the limits of a request. Equal lists get the same result, because cached
- * denials compare policies by reference.
- */
+/** Creates a function that returns the limits that a request chooses, or else `standard`. */
 export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitChoice) => LimitSet {
-  const lists = new Map<string, LimitSet>();
-  const ofList = memoize((limits: readonly Limit[]) => {
-    const choice = encodeChoice(limits);
-    const known = lists.get(choice);
-    if (known !== undefined) return known;
-    const { name } = standard.base;
-    const read = readLimits(name, "limits", limits);
-    const marked = read.limits.map((limit) => {
-      const isUsual = idsBeside(limit, read.limits) === idsBeside(limit, standard.limits);
-      // A rule with the name of the policy stands for its single limit.
-      return isUsual || limit.name === name ? limit : { ...limit, isOwnRule: true };
-    });
-    const set = createLimitSet({ ...standard, choice }, { ...read, limits: marked });
-    if (lists.size >= MAX_LISTS) lists.clear();
-    lists.set(choice, set);
-    return set;
-  });
+  const limitSetOfList = createListCache(standard);
+
   return ({ plan, limits }) => {
-    if (limits === undefined)
-      return plan === undefined
-        ? standard
-        : findPlan(plans, "plan", plan, "INVALID_REQUEST").chosen;
+    if (limits === undefined) {
+      if (plan === undefined) return standard;
+      return findPlan(plans, "plan", plan, "INVALID_REQUEST").chosen;
+    }
     if (plan !== undefined) throw requestError("plan", "left out if the request has limits", plan);
+
     try {
-      return ofList(limits);
+      return limitSetOfList(limits);
     } catch (error) {
+      // A wrong limit is usually an invalid option, but here it is a part of the request.
       throw error instanceof TidegateError ? invalid(error.problem!, "INVALID_REQUEST") : error;
     }
   };
 }
 
-/** Returns the ids of the limits that would share a state with a limit. */
-function idsBeside({ unit }: CompiledLimit, limits: readonly CompiledLimit[]): string {
-  return limits.flatMap((limit) => (limit.unit === unit ? limit.id : [])).join();
+/**
+ * Creates a function that compiles the list of a request. It looks for the same array first, and then for an equal one.
+ * Equal lists must get the same result, because cached denials compare policies by reference.
+ */
+function createListCache(standard: LimitSet): (list: readonly Limit[]) => LimitSet {
+  const byChoice = new Map<string, LimitSet>();
+  return memoize((list: readonly Limit[]) => {
+    const choice = encodeChoice(list);
+    const cached = byChoice.get(choice);
+    if (cached !== undefined) return cached;
+
+    const set = compileList(standard, list, choice);
+    if (byChoice.size >= MAX_LISTS) byChoice.clear();
+    byChoice.set(choice, set);
+    return set;
+  });
 }
 
-/** Returns limits as JSON; "" if they are so wrong that they have none. */
+/**
+ * A list with the same ids as the policy's limits is another version of them. With other ids, its limits are rules of
+ * their own, and must not continue the policy's counts. The exception is a limit with the name of the policy, which
+ * stands for the policy's single limit.
+ */
+function compileList(standard: LimitSet, list: readonly Limit[], choice: string): LimitSet {
+  const { name } = standard.base;
+  const { limits, names } = readLimits(name, "limits", list);
+  const marked = limits.map((limit) => {
+    const hasPolicyIds = idsOfUnit(limits, limit.unit) === idsOfUnit(standard.limits, limit.unit);
+    return hasPolicyIds || limit.name === name ? limit : { ...limit, isOwnRule: true };
+  });
+  return createLimitSet({ ...standard, choice }, { limits: marked, names });
+}
+
+/** The limits of one unit share a state. Returns their ids, as one string to compare. */
+function idsOfUnit(limits: readonly CompiledLimit[], unit: string | undefined): string {
+  const ofUnit = limits.filter((limit) => limit.unit === unit);
+  return ofUnit.map(({ id }) => id).join();
+}
+
+/** Returns the choice that stands for a list of limits. */
+function encodeChoice(limits: readonly Limit[]): string {
+  const json = stringifyLimits(limits);
+  if (isListChoice(json) && json.length <= MAX_LIST_LENGTH && PRINTABLE_ASCII.test(json))
+    return json;
+
+  // If a limit is invalid, its own error is more helpful.
+  compileLimits(limits);
+  throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);
+}
+
+/** Returns the fields of a request that a stored choice stands for. */
+export function readChoice(choice: string): LimitChoice {
+  return isListChoice(choice) ? { limits: JSON.parse(choice) } : { plan: choice };
+}
+
+/** Whether a choice is a list that a request has brought. The name of a plan cannot begin with a bracket. */
+export function isListChoice(choice: string): boolean {
+  return choice.startsWith("[");
+}
+
+/** Returns limits as JSON. They have not been checked yet, so the result is "" for a value that has no JSON. */
 export function stringifyLimits(limits: readonly Limit[]): string {
   try {
     return JSON.stringify(limits) ?? "";
   } catch {
     return "";
   }
-}
-
-/** Returns a list of limits as a Policy.choice. */
-function encodeChoice(limits: readonly Limit[]): string {
-  const text = stringifyLimits(limits);
-  if (text.startsWith("[") && text.length <= MAX_LIST_LENGTH && !/[^ -~]/.test(text)) return text;
-  compileLimits(limits);
-  throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);
-}
-
-/** Returns the request's choice that a Policy.choice stands for. */
-export function readChoice(choice: string): LimitChoice {
-  return choice.startsWith("[") ? { limits: JSON.parse(choice) } : { plan: choice };
 }
 
 /** Returns a policy's own limits, and then those of each plan. */

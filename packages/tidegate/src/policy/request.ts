@@ -1,4 +1,5 @@
-// Requests, and their validation.
+// The requests that a limiter's calls take, and the checks of their fields. Callers may be JavaScript or remote
+// clients, so the checks trust no type. Each throws a TidegateError with the code INVALID_REQUEST.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
@@ -51,7 +52,7 @@ export type Held = { readonly id: string; readonly ttlMs?: number | undefined } 
   | { readonly requests: readonly CheckRequest[] }
 );
 
-/** A third argument of `check` and `reserve`, for middlewares. */
+/** An internal third argument of `check` and `reserve`, which middlewares pass. */
 export interface QueueHints {
   /** How long the call may wait for a busy store, unless its timeout is longer. Default: the limiter's time. */
   readonly maxQueueMs?: number | undefined;
@@ -60,7 +61,7 @@ export interface QueueHints {
 /** For an incoming request. It holds memory while it waits, and its client soon gives up. */
 export const SHORT_QUEUE: QueueHints = { maxQueueMs: 500 };
 
-/** A third argument of `reserve`, for schedule() and for the client of the service. */
+/** An internal third argument of `reserve`, which schedule() and the client of the service pass. */
 export interface ReserveHints extends QueueHints {
   /** The caller waits after a denial, which therefore starts no block. It takes turns with other callers that wait. */
   readonly waiter?: WaiterHint | undefined;
@@ -73,10 +74,14 @@ export interface ReserveHints extends QueueHints {
   readonly newId?: string | undefined;
 }
 
-/** A request that waits for its turn. Stores record the oldest one of each key, and younger ones yield to it. */
+/**
+ * Describes a waiter: a request that tries again after each denial, until it gets its turn. For fairness between nodes,
+ * a store records the oldest waiter of each key, and younger ones yield to it. That record is its "position".
+ */
 export interface WaiterHint {
-  /** Names the limiter, which keeps the order of its own requests. */
+  /** Identifies the limiter, not the request: a limiter keeps the order of its own requests by itself. */
   readonly id: string;
+  /** Its age, by which waiters are ordered. */
   readonly waitedMs: number;
   /** By request: if the call is denied, the time until the next one. With 0, it keeps no position at that key. */
   readonly keepMs: readonly number[];
@@ -99,6 +104,7 @@ export interface WaiterHint {
 export const HEAD_START_MS = 250;
 /** A waiter that asks again later than it has stated keeps its position for this long. */
 export const LATE_MS = 250;
+/** The longest time between two tries for which a waiter can keep its position. */
 export const MAX_KEEP_MS = 10_000;
 
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
@@ -113,15 +119,15 @@ export const MAX_KEY_LENGTH = 65_536;
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;
-  throw noRequest(request);
+  throw notARequest(request);
 }
 
 /** Throws if a call that takes only one request gets a list. */
 export function rejectList(request: unknown): void {
-  if (Array.isArray(request)) throw noRequest(request);
+  if (Array.isArray(request)) throw notARequest(request);
 }
 
-function noRequest(value: unknown): TidegateError {
+function notARequest(value: unknown): TidegateError {
   return requestError("request", "an object with policy and key", value);
 }
 
@@ -130,16 +136,23 @@ const FIELDS = ["policy", "key", "cost", "plan", "limits"];
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
 export function rejectOtherFields(request: KeyRequest): void {
   for (const name in request) {
-    const value = FIELDS.includes(name) ? undefined : request[name as "key"];
-    if (value === undefined) continue;
-    // `limit` is more likely a misspelt `limits`.
-    if (name !== "limit" && Object.values(CALL_OPTIONS).flat().includes(name))
-      throw requestError(name, "an option of the call, not of its request", value);
-    const problem = unknownKey([name], FIELDS, "field");
-    throw invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
+    if (FIELDS.includes(name)) continue;
+
+    const value: unknown = request[name as keyof KeyRequest];
+    if (value !== undefined) throw otherFieldError(name, value);
   }
 }
 
+function otherFieldError(name: string, value: unknown): TidegateError {
+  // `limit` is an option of reset(), but more likely a misspelt `limits`.
+  const isCallOption = name !== "limit" && Object.values(CALL_OPTIONS).flat().includes(name);
+  if (isCallOption) return requestError(name, "an option of the call, not of its request", value);
+
+  const problem = unknownKey([name], FIELDS, "field");
+  return invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
+}
+
+/** The options that each call takes beside its request. */
 const CALL_OPTIONS = {
   check: ["id", "chargeDenied", "signal"],
   checkEach: ["signal"],
@@ -160,15 +173,22 @@ export type CallName = keyof typeof CALL_OPTIONS;
 /** Throws if `options` has a key that the call does not take. */
 export function validateCallOptions(call: CallName, options: unknown): void {
   if (options === undefined) return;
+
   const known = CALL_OPTIONS[call];
-  if (typeof options !== "object")
+  if (typeof options !== "object") {
     throw requestError("options", `an object with ${known.join(", ")}`, options);
-  for (const name in options)
-    if (!known.includes(name))
-      throw invalid({ ...unknownKey([name], known), owner: call }, "INVALID_REQUEST");
+  }
+  for (const name in options) {
+    if (known.includes(name)) continue;
+    throw invalid({ ...unknownKey([name], known), owner: call }, "INVALID_REQUEST");
+  }
 }
 
-/** Validates all requests of a batch before the first is decided, so that an invalid one takes nothing. */
+/**
+ * Validates the requests of a batch, and adds the index of an invalid one to the path of its error. Call it before the
+ * first request is decided, so that an invalid batch takes nothing.
+ * @param from with `to`, the range of indexes, for a caller that works through a long batch in steps.
+ */
 export function validateRequests<Request>(
   requests: readonly Request[],
   validateOne: (request: Request, index: number) => void,
@@ -178,26 +198,33 @@ export function validateRequests<Request>(
   if (!Array.isArray(requests)) {
     throw requestError("requests", "a list of requests", requests);
   }
-  let index = from;
-  try {
-    for (; index < Math.min(requests.length, to); index += 1) validateOne(requests[index]!, index);
-  } catch (error) {
-    throw withPath(error, (path) => ["requests", index, ...(path[0] === "request" ? [] : path)]);
+
+  for (let index = from; index < Math.min(requests.length, to); index += 1) {
+    try {
+      validateOne(requests[index]!, index);
+    } catch (error) {
+      throw withIndex(error, index);
+    }
   }
 }
 
-/** Returns a key as it is counted; throws if it is invalid. */
+/** Turns the path "key" into "requests[3].key", and "request" into "requests[3]". */
+function withIndex(error: unknown, index: number): unknown {
+  return withPath(error, (path) => ["requests", index, ...(path[0] === "request" ? [] : path)]);
+}
+
+/** Returns a key as it is counted, which is its hash if it is long. Throws if it is invalid. */
 export function validateKey(key: unknown): string {
   if (typeof key === "string" && key.length > 0) {
     if (key.length <= MAX_COUNTED) return key;
     if (key.length <= MAX_KEY_LENGTH) return countedKey(key);
   }
-  throw textError("key", MAX_KEY_LENGTH, key);
+  throw stringError("key", MAX_KEY_LENGTH, key);
 }
 
-function textError(field: FieldName, max: number, value: unknown): TidegateError {
-  const isLong = typeof value === "string" && value.length > 0;
-  const got = isLong ? `${value.length} characters` : show(value);
+function stringError(field: FieldName, max: number, value: unknown): TidegateError {
+  const isTooLong = typeof value === "string" && value.length > 0;
+  const got = isTooLong ? `${value.length} characters` : show(value);
   const expected = `a string of 1 to ${max} characters`;
   return invalid({ path: pathOf(field), expected, got }, "INVALID_REQUEST");
 }
@@ -212,8 +239,14 @@ export function validateUnits(units: unknown, field: FieldName = "cost"): void {
 export function validateCost(cost: unknown, field: FieldName = "cost"): void {
   const isRecord =
     typeof cost === "object" && Object.prototype.toString.call(cost) === "[object Object]";
-  if (!isRecord) validateUnits(cost, field);
-  else for (const [unit, units] of Object.entries(cost!)) validateUnits(units, pathOf(field, unit));
+  if (!isRecord) {
+    validateUnits(cost, field);
+    return;
+  }
+
+  for (const [unit, units] of Object.entries(cost as object)) {
+    validateUnits(units, pathOf(field, unit));
+  }
 }
 
 /** Like Array.isArray(), which does not narrow a type to its read-only list. */
@@ -231,17 +264,19 @@ export function toRequestList<Request>(requests: Request | readonly Request[]): 
 /** Returns the requests of a reservation, in the form in which they were reserved. */
 export function requestsOf(held: Held): Requests {
   if (!("requests" in held) || held.requests === undefined) return fieldsOf(held as CheckRequest);
-  // A list of one has `parts`.
-  const isSingle = held.requests.length === 1 && "allowed" in held && !("parts" in held);
-  return isSingle ? held.requests[0]! : held.requests;
+
+  // A Reservation, which has `allowed`, lists even a single request in `requests`. It has `parts` only if the caller
+  // passed a list.
+  const wasSingle = held.requests.length === 1 && "allowed" in held && !("parts" in held);
+  return wasSingle ? held.requests[0]! : held.requests;
 }
 
-/** Returns a request of `checkEach` without its id. */
+/** A request of `checkEach` may have an id. Returns it without that, and an invalid request, even null, as it is. */
 export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
   return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
 }
 
-/** Returns only the fields of a request. */
+/** Returns only the fields of a request, from an object that may have more. */
 export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
   return { policy, key, cost, plan, limits };
 }
@@ -253,7 +288,7 @@ export const MAX_ID_LENGTH = 128;
 export function validateId(id: unknown): void {
   if (id === undefined) return;
   if (typeof id === "string" && id.length > 0 && id.length <= MAX_ID_LENGTH) return;
-  throw textError("id", MAX_ID_LENGTH, id);
+  throw stringError("id", MAX_ID_LENGTH, id);
 }
 
 /** Creates the error for an invalid request: "cost must be a whole number, got 1.5". */

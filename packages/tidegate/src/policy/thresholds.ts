@@ -1,60 +1,74 @@
-// The options `nearLimit` and `thresholds` of a policy, which are shares of its limits.
+// Reads the options `nearLimit` and `thresholds` of a policy. Both are shares of a limit, such as "80%". A policy with
+// `thresholds: { month: ["80%", "100%"] }` reports when a key has used that much of its limit named "month".
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { optionError } from "../options/options.ts";
 import type { FieldName } from "../options/problem.ts";
 import type { PolicyBase } from "./policy-options.ts";
 
+/** Maximum number of thresholds of one limit. */
 const MAX_SHARES = 10;
-const QUOTAS: readonly CompiledLimit["algorithm"][] = [
+
+const QUOTA_ALGORITHMS: readonly CompiledLimit["algorithm"][] = [
   "fixed-window",
   "sliding-window",
   "sliding-log",
   "calendar-window",
 ];
 
-/** Reads a share: "80%", or a number above 0 and up to 1. */
-export function readShare(field: FieldName, value: unknown): number {
-  const percent =
-    typeof value === "string" ? /^(\d{1,3}(?:\.\d{1,3})?) ?%$/.exec(value.trim()) : null;
-  const share = percent === null ? value : Number(`${percent[1]}e-2`);
-  if (typeof share === "number" && share > 0 && share <= 1) return share;
-  throw optionError(field, 'a share such as "80%" or 0.8, above 0 and up to 1', value);
-}
-
-/** Whether a limit is a window or a log. Only these count all units, and keep them for a period. */
+/** Whether a limit is a window or a log. Only these can have thresholds, because they count all units for a period. */
 export function isQuota({ algorithm }: CompiledLimit): boolean {
-  return QUOTAS.includes(algorithm);
+  return QUOTA_ALGORITHMS.includes(algorithm);
 }
 
-/** Returns the shares of the limit `limitName`, ascending. */
+/**
+ * Checks that `thresholds` is an object whose keys name quotas. resolveThresholds() checks its values.
+ * @param quotaNames the names of all windows and logs of the policy and its plans.
+ */
+export function validateThresholds({ name, settings }: PolicyBase, quotaNames: string[]): void {
+  const { thresholds = {} } = settings;
+  const path = ["policies", name, "thresholds"];
+  const isObject = Object(thresholds) === thresholds && !Array.isArray(thresholds);
+  if (!isObject) {
+    throw optionError(path, 'shares by name of a limit, such as { month: ["80%"] }', thresholds);
+  }
+
+  const unknown = Object.keys(thresholds).find((limitName) => !quotaNames.includes(limitName));
+  if (unknown !== undefined) {
+    const expected = "the name of a window or sliding-log limit in limits or plans";
+    throw optionError([...path, unknown], expected, unknown);
+  }
+}
+
+/** Returns the thresholds of one limit as numbers, ascending and without duplicates. */
 export function resolveThresholds(
   base: PolicyBase,
   limitName: string,
   limit: CompiledLimit,
 ): number[] {
+  // This can run before validateThresholds(), so the option may be anything, even null.
   const { thresholds = {} } = base.settings;
+  if (!isQuota(limit) || !Object.hasOwn(Object(thresholds), limitName)) return [];
+
   const path = ["policies", base.name, "thresholds", limitName];
-  const shares =
-    isQuota(limit) && Object.hasOwn(Object(thresholds), limitName) ? thresholds[limitName] : [];
-  if (!Array.isArray(shares) || shares.length > MAX_SHARES)
-    throw optionError(path, `a list of up to ${MAX_SHARES} shares, such as ["80%"]`, shares);
-  return [...new Set(shares.map((share, at) => readShare([...path, at], share)))].sort(
-    (a, b) => a - b,
-  );
+  const written = thresholds[limitName];
+  if (!Array.isArray(written) || written.length > MAX_SHARES) {
+    throw optionError(path, `a list of up to ${MAX_SHARES} shares, such as ["80%"]`, written);
+  }
+
+  const shares = new Set(written.map((share, index) => readShare([...path, index], share)));
+  return [...shares].sort((a, b) => a - b);
 }
 
-/** @param quotas the names of all windows and logs of the policy and its plans. */
-export function validateThresholds({ name, settings }: PolicyBase, quotas: string[]): void {
-  const { thresholds = {} } = settings;
-  const path = ["policies", name, "thresholds"];
-  if (Object(thresholds) !== thresholds || Array.isArray(thresholds))
-    throw optionError(path, 'shares by name of a limit, such as { month: ["80%"] }', thresholds);
-  for (const limitName of Object.keys(thresholds))
-    if (!quotas.includes(limitName))
-      throw optionError(
-        [...path, limitName],
-        "the name of a window or sliding-log limit in limits or plans",
-        limitName,
-      );
+/** Reads a share: "80%", or a number above 0 and up to 1. */
+export function readShare(field: FieldName, value: unknown): number {
+  const share = typeof value === "string" ? parsePercentage(value) : value;
+  if (typeof share === "number" && share > 0 && share <= 1) return share;
+  throw optionError(field, 'a share such as "80%" or 0.8, above 0 and up to 1', value);
+}
+
+function parsePercentage(written: string): number | undefined {
+  const match = /^(\d{1,3}(?:\.\d{1,3})?) ?%$/.exec(written.trim());
+  // A division by 100 would round a second time. With the exponent, "1.1%" is exactly the number 0.011.
+  return match === null ? undefined : Number(`${match[1]}e-2`);
 }

@@ -1,5 +1,6 @@
-// The grants of a limiter. A grant has no count of its own: it raises a calendar window for one key and one period.
-// It is added last, after the plan and the override have chosen the limits, so it survives a change of either.
+// The grants of a limiter. A grant gives one key extra units for one period, such as 500 more for this month. It has no
+// count of its own: it only raises the number of a calendar window. That happens last, after the plan and the override
+// have chosen the limits, so a grant survives a change of either.
 
 import { MAX_UNITS } from "../../options/options.ts";
 import { getOrCreate } from "../../platform/collections.ts";
@@ -29,69 +30,92 @@ export interface GrantOptions {
   readonly periodEnd?: string | number | undefined;
 }
 
-/** A webhook may be delivered again some days into the next period, so an id is remembered for a week longer. */
+/** Identifies a grant. */
+export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
+
+/**
+ * The id of a grant is an idempotency key. A webhook may be delivered again some days into the next period, so a grant
+ * is kept for a week after its end.
+ */
 const KEEP_ENDED_US = 7 * 86_400_000_000;
-/** Beyond one for each key: after a rollover, every key may have another sum. */
+/** The cache of raised limits holds this many, plus one for each key, because every key may have another sum. */
 const SPARE_RAISED_SETS = 10_000;
+/** Each call of set() sweeps this many keys. It adds at most one, so ended grants cannot pile up. */
+const SWEPT_KEYS = 2;
+
 const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
 
 export class GrantTable {
-  /** By "policy:key", and then by id. */
-  readonly #keys = new LargeMap<Map<string, GrantEntry>>();
-  /** The policies that have or had a grant. Checks of the others need no lookup. */
+  /** The policies that have or had a grant. Checks of the others need no lookup. Only this class adds to it. */
   readonly policies = new Set<string>();
-  /** Equal grants share one result, because cached denials compare limits by reference. */
-  readonly #raisedSets = memoize((_base: LimitSet) => new Map<string, LimitSet>());
+  /** By "policy:key", and then by id. */
+  readonly #byKey = new LargeMap<Map<string, GrantEntry>>();
+  /**
+   * For each list of limits: its raised versions, by their extra units. Equal grants must share one result, because
+   * cached denials compare limits by reference.
+   */
+  readonly #raisedSetsOf = memoize((_set: LimitSet) => new Map<string, LimitSet>());
 
   /** Returns the grants of a key by their ids, including those that have ended lately. */
   of(policy: string, key: string): ReadonlyMap<string, GrantEntry> {
-    return (this.policies.has(policy) && this.#keys.get(nameOf(policy, key))) || NO_GRANTS;
+    if (!this.policies.has(policy)) return NO_GRANTS;
+    return this.#byKey.get(nameOfKey(policy, key)) ?? NO_GRANTS;
   }
 
-  /** Replaces a grant; undefined deletes it. */
+  /** Adds or replaces a grant; undefined deletes it. */
   set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
-    const grants = getOrCreate(this.#keys, nameOf(policy, key), () => new Map());
-    if (grant === undefined) grants.delete(id);
-    else grants.set(id, { ...grant, atUs: toUs(grant.at), periodEndUs: toUs(grant.periodEnd) });
+    const grants = getOrCreate(this.#byKey, nameOfKey(policy, key), () => new Map());
+    if (grant === undefined) {
+      grants.delete(id);
+    } else {
+      grants.set(id, { ...grant, atUs: toUs(grant.at), periodEndUs: toUs(grant.periodEnd) });
+    }
     this.policies.add(policy);
-    this.#dropSomeEnded(nowUs);
+
+    for (let count = 0; count < SWEPT_KEYS; count += 1) {
+      this.#sweepNextKey(nowUs);
+    }
   }
 
-  /** Returns the limits of a key with its grants. */
+  /** Returns the limits of a key, raised by its grants; `set` itself if none applies now. */
   raise(set: LimitSet, key: string, nowUs: number): LimitSet {
+    // The extra units by limit. For speed, a key without grants allocates no array.
     let extras: number[] | undefined;
     for (const grant of this.of(set.base.name, key).values()) {
       const index = findRaised(set, grant, nowUs);
       if (index < 0) continue;
+
       extras ??= set.limits.map(() => 0);
       extras[index]! += grant.units;
     }
     if (extras === undefined) return set;
-    const known = this.#raisedSets(set);
-    if (known.size > this.#keys.size + SPARE_RAISED_SETS) known.clear();
-    return getOrCreate(known, extras.join(), () => addUnits(set, extras));
+
+    const cache = this.#raisedSetsOf(set);
+    if (cache.size > this.#byKey.size + SPARE_RAISED_SETS) cache.clear();
+    return getOrCreate(cache, extras.join(), () => addUnits(set, extras));
   }
 
-  /** Visits two keys for each one that is set, so ended grants cannot pile up. */
-  #dropSomeEnded(nowUs: number): void {
-    for (let count = 0; count < 2; count += 1) {
-      const next = this.#keys.nextInTurn();
-      if (next === undefined) continue;
-      const [name, grants] = next;
-      for (const [id, { periodEndUs }] of grants)
-        if (periodEndUs + KEEP_ENDED_US < nowUs) grants.delete(id);
-      if (grants.size === 0) this.#keys.delete(name);
+  /** Deletes the long-ended grants of one key. The keys take turns. */
+  #sweepNextKey(nowUs: number): void {
+    const next = this.#byKey.nextInTurn();
+    if (next === undefined) return;
+
+    const [name, grants] = next;
+    for (const [id, { periodEndUs }] of grants) {
+      if (periodEndUs + KEEP_ENDED_US < nowUs) grants.delete(id);
     }
+    if (grants.size === 0) this.#byKey.delete(name);
   }
 }
 
-export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
-
-const nameOf = (policy: string, key: string) => `${policy}:${countedKey(key)}`;
+function nameOfKey(policy: string, key: string): string {
+  return `${policy}:${countedKey(key)}`;
+}
 
 function addUnits(set: LimitSet, extras: readonly number[]): LimitSet {
-  const limits = set.limits.map((limit, index) =>
-    extras[index] ? { ...limit, limit: Math.min(limit.limit + extras[index], MAX_UNITS) } : limit,
-  );
+  const limits = set.limits.map((limit, index) => {
+    const extra = extras[index];
+    return extra ? { ...limit, limit: Math.min(limit.limit + extra, MAX_UNITS) } : limit;
+  });
   return { ...createLimitSet(set, { limits, names: set.names }), withoutGrants: set };
 }

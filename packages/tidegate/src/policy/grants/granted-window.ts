@@ -1,72 +1,92 @@
-// Which calendar window a grant raises, and when.
+// A grant gives a key extra units on top of one calendar window. The key's limits may change afterwards, as with
+// another plan. This file finds the window that a grant raises among the present limits, and decides for how long.
 //
 // Example: 500 units are granted on 10 January, for a month that ends on 1 February. A daily plan has them on the 10th
 // only, or each day would hand them out again. If the billing day moves to the 20th, they still last until 1 February,
 // as the used units do.
 
 import type { CalendarWindowLimit } from "../../algorithms/calendar-window/arithmetic.ts";
+import { WINDOW_END, WINDOW_START } from "../../algorithms/calendar-window/calendar.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { limitIdOf } from "../../algorithms/limit-id.ts";
 import { findSameLimit, type IdPair, readIdPair } from "../../algorithms/same-limit.ts";
 import { memoize } from "../../platform/memoize.ts";
 import type { LimitSet } from "../limit-set.ts";
 
-/** A checked grant. Its times are in ISO 8601. Grants of earlier versions have no `ids` and no `period`. */
+/** A checked grant, as it is saved. Its times are in ISO 8601. */
 export interface Grant {
   /** The id of the calendar window. */
   readonly limit: string;
-  /** That window, and the others of its list and unit. */
-  readonly ids?: readonly IdPair[];
+  /** The ids of all calendar windows that had its unit in its list. They help to recognise it in another list. */
+  readonly ids: readonly IdPair[];
   readonly units: number;
+  /** The grant is for the period that contains this time. */
   readonly at: string;
-  /** The period of that window at the time of the grant. */
-  readonly period?: { readonly per: string; readonly end: string };
-  /** The latest end, under any plan. */
+  /** That period, under the window for which the grant was made. */
+  readonly period: { readonly per: string; readonly end: string };
+  /** The latest end of the grant, under any plan. */
   readonly periodEnd: string;
-  /** A grant that was taken back only keeps its id in use. */
+  /** Whether the grant was taken back. It then only keeps its id in use. */
   readonly isUndone?: boolean;
 }
 
+/** A grant in memory, with its times parsed. */
 export interface GrantEntry extends Grant {
   readonly atUs: number;
   readonly periodEndUs: number;
 }
 
-export const toUs = (time: string) => 1_000 * Date.parse(time);
+type CalendarLimit = Extract<CompiledLimit, CalendarWindowLimit>;
 
-export const windowsOf = ({ limits }: LimitSet) =>
-  limits.filter((limit) => limit.algorithm === "calendar-window");
+/** Returns the index of the limit that a grant raises now, or -1. */
+export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): number {
+  if (grant.isUndone || nowUs >= grant.periodEndUs) return -1;
 
-export function idPairOf(window: ReturnType<typeof windowsOf>[number]): IdPair {
-  const { id, algorithm, limit, period: per, unit } = window;
-  return [id, limitIdOf({ algorithm, limit, per, unit }, window)];
+  const window = cachedWindowIn(set)(grant);
+  if (window === null || !isInPeriod(window, grant, nowUs)) return -1;
+  return set.limits.indexOf(window);
 }
 
-/** Returns the window of a grant in any list of limits. */
-export function findGrantedWindow(set: LimitSet, { limit, ids }: Pick<Grant, "limit" | "ids">) {
-  const before = (ids ?? [[limit, limit] as const]).map(readIdPair);
-  const windows = windowsOf(set).filter(({ unit = "" }) => !ids || unit === before[0]!.unit);
+/** Each check of a key looks up all its grants, so the search is cached. memoize() cannot store undefined. */
+const cachedWindowIn = memoize((set: LimitSet) =>
+  memoize((grant: Grant) => findGrantedWindow(set, grant) ?? null),
+);
+
+function isInPeriod(window: CalendarLimit, { atUs, period }: GrantEntry, nowUs: number): boolean {
+  const boundaries = window.calendar.boundariesAround(nowUs);
+  if (atUs >= boundaries[WINDOW_START]!) return atUs < boundaries[WINDOW_END]!;
+
+  // A new period has begun since the grant. If the grant's own period has not ended, the billing day has moved.
+  return window.period === period.per && nowUs < toUs(period.end);
+}
+
+/** Returns the calendar window of `set` that is the same limit as the one for which a grant was made. */
+export function findGrantedWindow(
+  set: LimitSet,
+  { limit, ids }: Pick<Grant, "limit" | "ids">,
+): CalendarLimit | undefined {
+  const before = ids.map(readIdPair);
+  const grantedUnit = before[0]!.unit;
+  const windows = windowsOf(set).filter(({ unit = "" }) => unit === grantedUnit);
   const after = windows.map(idPairOf).map(readIdPair);
-  // Requests may bring rules with different names side by side, and each would hand out the grant.
+
+  // Paid units must not get lost, so a doubtful match counts. But requests may bring rules of their own with different
+  // names, side by side, and each of them would then hand out the grant.
   const isLenient = !windows.some(({ isOwnRule }) => isOwnRule);
   const same = findSameLimit(limit, { before, after, isLenient });
   return windows.find(({ id }) => id === same?.id);
 }
 
-/** Each check of a key looks up all its grants. */
-const cachedWindows = memoize((set: LimitSet) =>
-  memoize((grant: Grant) => findGrantedWindow(set, grant) ?? false),
-);
-
-/** Returns the index of the limit that a grant raises now, or -1. */
-export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): number {
-  if (grant.isUndone || nowUs >= grant.periodEndUs) return -1;
-  const window = cachedWindows(set)(grant);
-  return window && isInPeriod(window, grant, nowUs) ? set.limits.indexOf(window) : -1;
+export function windowsOf({ limits }: LimitSet): CalendarLimit[] {
+  return limits.filter((limit) => limit.algorithm === "calendar-window");
 }
 
-function isInPeriod(window: CalendarWindowLimit, { atUs, period }: GrantEntry, nowUs: number) {
-  const [, start, end] = window.calendar.boundariesAround(nowUs);
-  if (atUs >= start!) return atUs < end!;
-  // A new period has begun. If the grant's own has not ended, the billing day has moved.
-  return window.period === period?.per && nowUs < toUs(period.end);
+/** Returns the id of a window, and the id that it would have without a name. */
+export function idPairOf(window: CalendarLimit): IdPair {
+  const { id, algorithm, limit, period, unit } = window;
+  return [id, limitIdOf({ algorithm, limit, per: period, unit }, window)];
+}
+
+export function toUs(isoTime: string): number {
+  return 1_000 * Date.parse(isoTime);
 }

@@ -1,40 +1,31 @@
-// Overrides and edits follow a limit whose id changes: see docs/design/changed-limits.md. They are saved with the
-// ids that their policy had, so a node that starts later finds the same limit as one that saw the change.
+// Overrides and edits refer to a limit by its id: its name, or else its unit and period. If a new version of the policy
+// changes that id, they must follow it. Example: an override raises "/month", and then that limit gets the name
+// "quota". From then on, the override must replace "quota".
+//
+// They are saved with the ids that their policy had, so a node that starts later finds the same limit as one that saw
+// the change. See docs/design/changed-limits.md.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { readLimitId, validateLimit } from "../../algorithms/limits.ts";
-import { findSameLimit, type IdPair, readIdPair } from "../../algorithms/same-limit.ts";
+import {
+  findSameLimit,
+  type IdPair,
+  type ListChange,
+  readIdPair,
+} from "../../algorithms/same-limit.ts";
 import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
 import { unnamedId } from "./replaced-limits.ts";
 
-/** The limits of a policy by plan; "" stands for its own. */
+/** The ids of the limits in one version of a policy, by plan. The key "" stands for the policy's own limits. */
 export type PolicyIds = Readonly<Record<string, readonly IdPair[]>>;
 
 export function readPolicyIds({ limits, plans }: PolicyOptions): PolicyIds {
-  const read = (limit: Limit): IdPair => [readLimitId(limit), unnamedId(limit)];
   const lists = Object.entries({ "": limits, ...plans });
-  return Object.fromEntries(
-    lists.map(([plan, list]) => [plan, list.flatMap(validateLimit).map(read)]),
-  );
+  return Object.fromEntries(lists.map(([plan, list]) => [plan, readIds(list)]));
 }
 
-/**
- * Returns the present ids of a limit: several if it has changed in only some plans, and its old id if it is gone.
- * @param plan restricts the search to one list.
- */
-export function followId(id: string, before: PolicyIds, after: PolicyIds, plan?: string): string[] {
-  const plans = Object.keys(before).filter(
-    (name) => name === (plan ?? name) && Object.hasOwn(after, name),
-  );
-  const ids = plans.flatMap((name) => {
-    const change = { before: before[name]!.map(readIdPair), after: after[name]!.map(readIdPair) };
-    return findSameLimit(id, change)?.id ?? [];
-  });
-  // An override applies to all plans, so it must not take an id that one of them has for a further limit.
-  const isTaken = (next: string) =>
-    next !== id && plans.some((name) => before[name]!.length > 1 && has(before[name]!, next));
-  const free = ids.filter((next) => !isTaken(next));
-  return free.length > 0 ? [...new Set(free)] : [id];
+function readIds(limits: readonly Limit[]): IdPair[] {
+  return limits.flatMap(validateLimit).map((limit) => [readLimitId(limit), unnamedId(limit)]);
 }
 
 /** Returns an override whose limits have their present ids as names. Their numbers and periods stay. */
@@ -43,19 +34,51 @@ export function followLimits(
   before: PolicyIds,
   after: PolicyIds,
 ): OverrideOptions {
-  if (override.limits === undefined || override.only) return override;
-  if (JSON.stringify(before) === JSON.stringify(after)) return override;
+  const replacesSingleLimits = override.limits !== undefined && !override.only;
+  if (!replacesSingleLimits || JSON.stringify(before) === JSON.stringify(after)) return override;
+
   const written = override.limits.flatMap(validateLimit);
-  const ids = written.map(readLimitId);
-  const limits = new Map<string, Limit>();
-  for (const [index, limit] of written.entries())
-    for (const name of followId(ids[index]!, before, after, override.plan)) {
-      if (name === ids[index]) limits.set(name, limit);
-      else if (!limits.has(name)) limits.set(name, { ...limit, name });
+  const byPresentId = new Map<string, Limit>();
+  for (const limit of written) {
+    const oldId = readLimitId(limit);
+    for (const id of followId(oldId, before, after, override.plan)) {
+      // If two limits arrive at one id, the one that had it all along wins.
+      if (id === oldId) {
+        byPresentId.set(id, limit);
+      } else if (!byPresentId.has(id)) {
+        byPresentId.set(id, { ...limit, name: id });
+      }
     }
-  return [...limits.keys()].join() === ids.join()
-    ? override
-    : { ...override, limits: [...limits.values()] };
+  }
+
+  const isUnchanged = [...byPresentId.keys()].join() === written.map(readLimitId).join();
+  return isUnchanged ? override : { ...override, limits: [...byPresentId.values()] };
 }
 
-const has = (list: readonly IdPair[], id: string) => list.some(([other]) => other === id);
+/**
+ * Returns the present ids of a limit: several if it has changed in only some plans, and its old id if it is gone.
+ * @param onlyPlan restricts the search to the limits of one plan.
+ */
+export function followId(
+  id: string,
+  before: PolicyIds,
+  after: PolicyIds,
+  onlyPlan?: string,
+): string[] {
+  const changes = listChanges(before, after, onlyPlan);
+  const presentIds = changes.flatMap((change) => findSameLimit(id, change)?.id ?? []);
+
+  // An override applies to all plans. If one of them had the new id for one of several limits, the override would begin
+  // to replace that limit too.
+  const severalLimits = changes.map((change) => change.before).filter((list) => list.length > 1);
+  const takenIds = severalLimits.flat().map((limit) => limit.id);
+  const usable = presentIds.filter((present) => present === id || !takenIds.includes(present));
+  return usable.length > 0 ? [...new Set(usable)] : [id];
+}
+
+/** Pairs the old and the new limits of each plan that both versions have. */
+function listChanges(before: PolicyIds, after: PolicyIds, onlyPlan?: string): ListChange[] {
+  return Object.entries(before)
+    .filter(([plan]) => plan === (onlyPlan ?? plan) && Object.hasOwn(after, plan))
+    .map(([plan, ids]) => ({ before: ids.map(readIdPair), after: after[plan]!.map(readIdPair) }));
+}

@@ -1,5 +1,8 @@
-// Finds the most specific entry for a key, among exact keys, IP ranges and patterns. The time depends on the
-// number of pattern shapes, not on the number of entries.
+// Finds the most specific entry for a key, among exact keys, IP ranges and patterns with one `*`.
+//
+// A lookup does not try every pattern. Patterns are grouped by their shape: the lengths of the prefix before the `*`
+// and of the suffix after it. "vip-*" and "bot-*" both have the shape (4, 0). For each shape, a lookup hashes that many
+// characters at both ends of the key, and looks the hash up. So its time depends only on the number of shapes.
 
 import { AddressRanges, isAddressRange } from "../../options/address-ranges.ts";
 import { optionError } from "../../options/options.ts";
@@ -9,18 +12,17 @@ import { countedKey, MAX_COUNTED } from "../counted-key.ts";
 /** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
 const MAX_LENGTH = 1_024;
 
-/** The characters of a pattern before and after its `*`. */
 interface Pattern<Entry> {
-  readonly before: string;
-  readonly after: string;
+  readonly prefix: string;
+  readonly suffix: string;
   readonly entry: Entry;
 }
 
-/** All patterns with the same number of characters before the `*` and after it. At most one of them matches a key. */
+/** All patterns whose prefix and suffix have these lengths. At most one of them matches a key. */
 interface Shape<Entry> {
-  readonly before: number;
-  readonly after: number;
-  /** By the hash of both parts. */
+  readonly prefixLength: number;
+  readonly suffixLength: number;
+  /** By the hash of prefix and suffix. A list has several patterns only if their hashes collide. */
   readonly patterns: Map<number, Pattern<Entry>[]>;
 }
 
@@ -34,15 +36,20 @@ export class KeyPatterns<Entry> {
   readonly #ranges = new AddressRanges<Entry>();
   /** Most specific first. */
   readonly #shapes: Shape<Entry>[] = [];
-  #beforeMax = 0;
-  #afterMax = 0;
+  #maxPrefixLength = 0;
+  #maxSuffixLength = 0;
 
   /** Sets the entry of a key, a range or a pattern that validatePattern() accepts; undefined deletes it. */
   set(pattern: string, entry: Entry | undefined): void {
-    if (isAddressRange("key", pattern)) this.#ranges.set(pattern, entry);
-    else if (pattern.includes("*")) this.#setPattern(pattern, entry);
-    else if (entry === undefined) this.#exact.delete(pattern);
-    else this.#exact.set(pattern, entry);
+    if (isAddressRange("key", pattern)) {
+      this.#ranges.set(pattern, entry);
+    } else if (pattern.includes("*")) {
+      this.#setPattern(pattern, entry);
+    } else if (entry === undefined) {
+      this.#exact.delete(pattern);
+    } else {
+      this.#exact.set(pattern, entry);
+    }
   }
 
   /**
@@ -51,92 +58,120 @@ export class KeyPatterns<Entry> {
    * ones, the one with more characters before the `*`.
    */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    // Decisions show a long key as its hash, so an entry may have either.
-    const isLong = key.length > MAX_COUNTED && this.#exact.size > 0;
-    const exact = this.#exact.get(key) ?? (isLong ? this.#exact.get(countedKey(key)) : undefined);
+    const exact = this.#findExact(key);
     if (exact !== undefined && (accepts === undefined || accepts(exact))) return exact;
-    const ranged = this.#ranges.find(key, accepts);
-    if (ranged !== undefined) return ranged;
+
+    const inRange = this.#ranges.find(key, accepts);
+    if (inRange !== undefined) return inRange;
+
     return this.#shapes.length === 0 ? undefined : this.#findPattern(key, accepts);
   }
 
-  /**
-   * Hashing slices of the key instead took three to eight times as long for a key without a match
-   * among 36 shapes, and eighty times as long among a thousand.
-   */
+  #findExact(key: string): Entry | undefined {
+    const entry = this.#exact.get(key);
+    if (entry !== undefined) return entry;
+
+    // Decisions show a long key as its hash, so a user may have set the entry for that.
+    const mayHaveHash = key.length > MAX_COUNTED && this.#exact.size > 0;
+    return mayHaveHash ? this.#exact.get(countedKey(key)) : undefined;
+  }
+
   #findPattern(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    hashPieces(key, this.#beforeMax, this.#afterMax);
+    hashEnds(key, this.#maxPrefixLength, this.#maxSuffixLength);
     for (const shape of this.#shapes) {
-      // The `*` may be empty, but the parts before and after it must not overlap.
-      if (shape.before + shape.after > key.length) continue;
-      const same = shape.patterns.get(joinedHash(shape.before, shape.after));
-      const pattern = same && findFit(same, key);
+      // The `*` may be empty, but the prefix and the suffix must not overlap.
+      if (shape.prefixLength + shape.suffixLength > key.length) continue;
+
+      const candidates = shape.patterns.get(hashFor(shape));
+      if (candidates === undefined) continue;
+      const pattern = findMatch(candidates, key);
       if (pattern === undefined) continue;
       if (accepts === undefined || accepts(pattern.entry)) return pattern.entry;
+
       // `accepts` may have searched for another key, which overwrites the hashes.
-      hashPieces(key, this.#beforeMax, this.#afterMax);
+      hashEnds(key, this.#maxPrefixLength, this.#maxSuffixLength);
     }
     return undefined;
   }
 
   #setPattern(pattern: string, entry: Entry | undefined): void {
-    const [before = "", after = ""] = pattern.split("*");
-    const shape = this.#getOrCreateShape(before.length, after.length);
-    hashPieces(before + after, before.length, after.length);
-    const hash = joinedHash(before.length, after.length);
-    const same = shape.patterns.get(hash) ?? [];
-    const known = findFit(same, before + after);
-    if (known !== undefined) same.splice(same.indexOf(known), 1);
-    if (entry !== undefined) same.push({ before, after, entry });
-    if (same.length > 0) shape.patterns.set(hash, same);
-    else shape.patterns.delete(hash);
+    const [prefix = "", suffix = ""] = pattern.split("*");
+    const shape = this.#getOrCreateShape(prefix.length, suffix.length);
+
+    // Look the pattern up by the shortest key that it matches.
+    const shortestKey = prefix + suffix;
+    hashEnds(shortestKey, prefix.length, suffix.length);
+    const hash = hashFor(shape);
+    const candidates = shape.patterns.get(hash) ?? [];
+
+    const old = findMatch(candidates, shortestKey);
+    if (old !== undefined) candidates.splice(candidates.indexOf(old), 1);
+    if (entry !== undefined) candidates.push({ prefix, suffix, entry });
+
+    if (candidates.length > 0) {
+      shape.patterns.set(hash, candidates);
+    } else {
+      shape.patterns.delete(hash);
+    }
     if (shape.patterns.size === 0) this.#shapes.splice(this.#shapes.indexOf(shape), 1);
   }
 
-  /** Returns the shape; adds it if it is new. */
-  #getOrCreateShape(before: number, after: number): Shape<Entry> {
-    const known = this.#shapes.find((shape) => shape.before === before && shape.after === after);
+  #getOrCreateShape(prefixLength: number, suffixLength: number): Shape<Entry> {
+    const known = this.#shapes.find(
+      (shape) => shape.prefixLength === prefixLength && shape.suffixLength === suffixLength,
+    );
     if (known !== undefined) return known;
-    const shape = { before, after, patterns: new Map<number, Pattern<Entry>[]>() };
+
+    const shape = { prefixLength, suffixLength, patterns: new Map<number, Pattern<Entry>[]>() };
     this.#shapes.push(shape);
-    this.#shapes.sort((a, b) => b.before + b.after - a.before - a.after || b.before - a.before);
-    this.#beforeMax = Math.max(this.#beforeMax, before);
-    this.#afterMax = Math.max(this.#afterMax, after);
+    this.#shapes.sort(bySpecificity);
+    this.#maxPrefixLength = Math.max(this.#maxPrefixLength, prefixLength);
+    this.#maxSuffixLength = Math.max(this.#maxSuffixLength, suffixLength);
     return shape;
   }
 }
 
-function findFit<Entry>(
+/** More literal characters come first, and then the longer prefix. */
+function bySpecificity(a: Shape<unknown>, b: Shape<unknown>): number {
+  const byLength = b.prefixLength + b.suffixLength - (a.prefixLength + a.suffixLength);
+  return byLength !== 0 ? byLength : b.prefixLength - a.prefixLength;
+}
+
+function findMatch<Entry>(
   patterns: readonly Pattern<Entry>[],
   key: string,
 ): Pattern<Entry> | undefined {
-  return patterns.find(({ before, after }) => key.startsWith(before) && key.endsWith(after));
+  return patterns.find(({ prefix, suffix }) => key.startsWith(prefix) && key.endsWith(suffix));
 }
 
 /** FNV-1a over code units. Clients send keys but cannot add patterns, so a key made to collide costs one comparison. */
 const HASH_START = 0x811c9dc5 | 0;
 const HASH_PRIME = 0x01000193;
 
-/** Hashes of the first n and the last n characters of the current key, computed once for all n. */
-const hashesBefore = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
-const hashesAfter = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
+// At the index n: the hash of the first n, or the last n, characters of the key that hashEnds() was given last. One
+// pass over a key thus serves all shapes. Hashing a slice for each shape took three to eight times as long for a key
+// without a match among 36 shapes, and eighty times as long among a thousand.
+const prefixHashes = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
+const suffixHashes = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
 
-function hashPieces(key: string, beforeMax: number, afterMax: number): void {
-  const length = key.length;
+function hashEnds(key: string, maxPrefixLength: number, maxSuffixLength: number): void {
+  const { length } = key;
   let hash = HASH_START;
-  for (let count = 1; count <= beforeMax && count <= length; count += 1) {
+  for (let count = 1; count <= maxPrefixLength && count <= length; count += 1) {
     hash = Math.imul(hash ^ key.charCodeAt(count - 1), HASH_PRIME);
-    hashesBefore[count] = hash;
+    prefixHashes[count] = hash;
   }
+
   hash = HASH_START;
-  for (let count = 1; count <= afterMax && count <= length; count += 1) {
+  for (let count = 1; count <= maxSuffixLength && count <= length; count += 1) {
     hash = Math.imul(hash ^ key.charCodeAt(length - count), HASH_PRIME);
-    hashesAfter[count] = hash;
+    suffixHashes[count] = hash;
   }
 }
 
-function joinedHash(before: number, after: number): number {
-  return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
+/** Returns the hash under which a shape would have the pattern for the key that hashEnds() was given last. */
+function hashFor({ prefixLength, suffixLength }: Shape<unknown>): number {
+  return Math.imul(prefixHashes[prefixLength]!, HASH_PRIME) ^ suffixHashes[suffixLength]!;
 }
 
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */
@@ -147,5 +182,6 @@ export function validatePattern(field: FieldName, pattern: unknown): void {
   if (pattern.indexOf("*") !== pattern.lastIndexOf("*")) {
     throw optionError(field, 'a key, or a pattern with one "*"', pattern);
   }
+  // This throws for a malformed IP range. Its result does not matter here.
   isAddressRange(field, pattern);
 }

@@ -1,29 +1,59 @@
-// Reads one override: its key, its end, and the limits that it puts in force.
+// An override is an exception for some keys of a policy: another plan, other limits, no limit, or a block. This file
+// works on overrides as they are written: it checks their options, and lists the limits that result from one.
+// compile-override.ts prepares an override for decisions.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
-import { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../../algorithms/limits.ts";
+import { compileLimits, readLimitId, validateLimit } from "../../algorithms/limits.ts";
 import { readInstant } from "../../options/instant.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
-import { memoize } from "../../platform/memoize.ts";
-import { createLimitSet, type LimitSet } from "../limit-set.ts";
-import { findPlan, limitSetsOf, type Plans, stringifyLimits } from "../plans.ts";
+import { stringifyLimits } from "../plans.ts";
 import { readLimits } from "../policy.ts";
 import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
 import type { LimitChoice } from "../request.ts";
 import { validatePattern } from "./key-patterns.ts";
-import { findReplaced, findReplacedRule, pinLimits } from "./replaced-limits.ts";
+import { findReplaced, findReplacedRule } from "./replaced-limits.ts";
 
-/** The plan and limits of an override, compiled for its policy. */
-export interface OverrideLimits {
-  /** The limits of a request that chooses none. */
-  readonly limits: LimitSet;
-  /** Returns the limits in force. `chosen` are those of the request, or else of the policy. */
-  readonly over: (chosen: LimitSet) => LimitSet;
-  /** The ids of the limits that it replaces, in the policy or in a plan. */
-  readonly replaced?: readonly string[];
-  /** See pinLimits(). Absent if it replaces no single limits. */
-  readonly pin?: (field: FieldName) => readonly Limit[] | undefined;
+const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
+
+/** readLimits() needs the name of a policy, to derive names for the limits that have none. */
+const ANY_POLICY = "p";
+
+/**
+ * Checks an override as far as that is possible without its policy.
+ * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
+ */
+export function validateOverride(field: FieldName, override: OverrideOptions): void {
+  readOverride(field, override);
+  if (override.limits !== undefined) {
+    readLimits(ANY_POLICY, pathOf(field, "limits"), override.limits);
+  }
+}
+
+/** Checks an override, except for its limits. Returns its end in microseconds since the epoch; Infinity for none. */
+export function readOverride(field: FieldName, override: OverrideOptions): number {
+  validateOptions(field, override, OPTIONS);
+  const { key, plan, limits } = override;
+  const untilUs = readInstant(pathOf(field, "until"), override.until);
+  const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
+  const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
+  if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
+
+  const changesLimits = plan !== undefined || limits !== undefined;
+  const effects = [changesLimits, unlimited, blocked].filter(Boolean);
+  if (effects.length !== 1) {
+    const expected =
+      "an override with exactly one of plan or limits, unlimited: true and blocked: true";
+    throw optionError(field, expected, override);
+  }
+
+  const only = validateFlag(pathOf(field, "only"), override.only);
+  if (only && (limits === undefined || plan !== undefined)) {
+    throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
+  }
+
+  validatePattern(pathOf(field, "key"), key);
+  return untilUs;
 }
 
 /** Returns a string that is equal for overrides with the same plan and limits. */
@@ -32,124 +62,44 @@ export function effectText({ plan = "", limits, only }: OverrideOptions): string
 }
 
 /**
- * Returns the limits in force under an override, as they are written. Each has its id as its `name`.
+ * Returns the limits in force under an override, as plain data, to show or compare them. Each has its id as its `name`.
+ * Keep it in step with compileOverride(), which applies the same rule to compiled limits.
  * @param choice the plan of the override, or else the plan or the limits of the request.
  */
 export function writtenLimits(
-  name: string,
-  { limits: standard, plans }: PolicyOptions,
+  policyName: string,
+  policy: PolicyOptions,
   choice: LimitChoice,
-  { limits = [], only }: Omit<OverrideOptions, "key"> = {},
+  override: Omit<OverrideOptions, "key"> = {},
 ): Limit[] {
-  const read = (list: readonly Limit[]) =>
-    list.flatMap(validateLimit).map((limit) => ({ ...limit, name: readLimitId(limit) }));
-  if (only) return read(limits);
-  const all = read(choice.limits ?? plans?.[choice.plan ?? ""] ?? standard);
-  const below = compileLimits(all);
-  for (const written of read(limits)) {
+  const { limits: replacements = [], only } = override;
+  if (only) return withIdsAsNames(replacements);
+
+  const chosen = choice.limits ?? policy.plans?.[choice.plan ?? ""] ?? policy.limits;
+  const inForce = withIdsAsNames(chosen);
+  const original = compileLimits(inForce);
+
+  // Each limit replaces its counterpart, and takes its id. Without one, it is added if it has a name.
+  for (const written of withIdsAsNames(replacements)) {
     const limit = compileLimits([written])[0]!;
     const index = choice.limits
-      ? findReplacedRule(below, written, { name, limits: compileLimits(standard) })
-      : findReplaced(below, limit);
-    if (index >= 0) all[index] = { ...written, name: below[index]!.id };
-    else if (limit.name !== undefined) all.push(written);
-  }
-  return all;
-}
+      ? findReplacedRule(original, written, {
+          name: policyName,
+          limits: compileLimits(policy.limits),
+        })
+      : findReplaced(original, limit);
 
-/**
- * Checks an override without its policy.
- * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
- */
-export function validateOverride(field: FieldName, override: OverrideOptions): void {
-  readOverride(field, override);
-  if (override.limits !== undefined) readLimits("p", pathOf(field, "limits"), override.limits);
-}
-
-const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
-
-/** Checks an override, except for its limits. Returns its end in microseconds since the epoch. */
-export function readOverride(field: FieldName, override: OverrideOptions): number {
-  validateOptions(field, override, OPTIONS);
-  const { key, plan, limits } = override;
-  const untilUs = readInstant(pathOf(field, "until"), override.until);
-  const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
-  const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
-  if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
-  if (
-    [plan !== undefined || limits !== undefined, unlimited, blocked].filter(Boolean).length !== 1
-  ) {
-    const expected =
-      "an override with exactly one of plan or limits, unlimited: true and blocked: true";
-    throw optionError(field, expected, override);
-  }
-  const only = validateFlag(pathOf(field, "only"), override.only);
-  if (only && (limits === undefined || plan !== undefined))
-    throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
-  validatePattern(pathOf(field, "key"), key);
-  return untilUs;
-}
-
-/** @throws TidegateError INVALID_OPTION if the plan or the limits do not fit the policy. */
-export function compileOverride(
-  field: FieldName,
-  { plan, limits: written, only }: OverrideOptions,
-  standard: LimitSet,
-  plans: Plans,
-): OverrideLimits {
-  const always = (limits: LimitSet) => ({ limits, over: () => limits });
-  const below =
-    plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
-  if (written === undefined) return always(below);
-  const path = pathOf(field, "limits");
-  const { name } = standard.base;
-  const own = readLimits(name, path, written);
-  if (only) return always(createLimitSet(standard, own));
-  // A copy, because the caller may change its list later.
-  const given = written.map((limit) => ({ ...limit }));
-  const expanded = given.flatMap(validateLimit);
-  // Each limit replaces its counterpart, and takes its id to keep the count. Without one, only a named limit is added.
-  const over = (set: LimitSet) => {
-    const isFromRequest = set.choice.startsWith("[");
-    const [limits, names] = [[...set.limits], [...set.names]];
-    for (const [at, limit] of own.limits.entries()) {
-      const index = isFromRequest
-        ? findReplacedRule(set.limits, expanded[at]!, { name, limits: standard.limits })
-        : findReplaced(set.limits, limit);
-      const old = limits[index];
-      if (old !== undefined)
-        limits[index] = Object.freeze({
-          ...limit,
-          id: old.id,
-          name: old.name,
-          ...(old.isOwnRule && { isOwnRule: old.isOwnRule }),
-        });
-      else if (limit.name !== undefined) {
-        limits.push(limit);
-        // A limit without a name may already be shown under this one.
-        names.push(names.includes(limit.name) ? `${limit.name}-override` : limit.name);
-      }
+    const counterpart = original[index];
+    if (counterpart !== undefined) {
+      inForce[index] = { ...written, name: counterpart.id };
+    } else if (limit.name !== undefined) {
+      inForce.push(written);
     }
-    if (limits.every((limit, index) => limit === set.limits[index])) return set;
-    if (limits.length <= MAX_LIMITS) return createLimitSet(set, { limits, names });
-    const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
-    throw optionError(path, expected, limits.length, "set only: true, or replace some by name");
-  };
-  const lists = plan === undefined ? limitSetsOf(standard, plans) : [below];
-  // If a plan would get too many limits, throw now instead of at its first request.
-  for (const list of lists) if (list.limits.length + own.limits.length > MAX_LIMITS) over(list);
-  const limits = over(below);
-  const overChoice = memoize(over);
-  let pinned: { limits: Limit[] | undefined } | undefined;
-  return {
-    limits,
-    over: (chosen) => (plan !== undefined || chosen.choice === "" ? limits : overChoice(chosen)),
-    replaced: own.limits
-      .filter((limit) => lists.some((list) => findReplaced(list.limits, limit) >= 0))
-      .map(({ id }) => id),
-    pin(field) {
-      pinned ??= { limits: pinLimits(pathOf(field, "limits"), given, lists) };
-      return pinned.limits;
-    },
-  };
+  }
+  return inForce;
+}
+
+/** Also splits each burst into its two token buckets. */
+function withIdsAsNames(limits: readonly Limit[]): Limit[] {
+  return limits.flatMap(validateLimit).map((limit) => ({ ...limit, name: readLimitId(limit) }));
 }

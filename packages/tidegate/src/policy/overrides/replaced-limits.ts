@@ -1,4 +1,9 @@
-// Which limits an override replaces. Each of its limits gets an id when the override is made.
+// Finds the limit of a policy that a limit of an override replaces. The two are matched by id: the name, or else the
+// unit and period, such as "/1m".
+//
+// A user may also mean a limit in looser ways, which depend on the policy as it is now. So a new override is "pinned":
+// each of its limits gets the id of its counterpart as its name. Example: a policy has only 100 a minute, and an
+// override has 5,000 an hour. That is saved with the name "/1m", so it still applies if the policy gets more limits.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { type CompiledLimit, isPermits } from "../../algorithms/dispatch.ts";
@@ -7,9 +12,46 @@ import { joinWords, optionError } from "../../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../../options/problem.ts";
 import type { NamedLimits } from "../policy.ts";
 
+/** Returns the index of the limit that `limit` replaces, or -1. */
+export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
+  return limits.findIndex(({ id, unit }) => id === limit.id && unit === limit.unit);
+}
+
+/** Like findReplaced(), among the limits that a request brings. */
+export function findReplacedRule(
+  rules: readonly CompiledLimit[],
+  written: Limit,
+  policy: { readonly name: string; readonly limits: readonly CompiledLimit[] },
+): number {
+  // These rules are separate from the policy's limits. So an override that was pinned to another period, as in the
+  // example above, must not change their periods: without a name, it matches by its own.
+  const limit = compileLimits([written])[0]!;
+  const index = findReplaced(rules, { ...limit, id: limit.name ?? unnamedId(written) });
+  if (index >= 0) return index;
+
+  // A rule with the name of the policy, as CL.THROTTLE sends it, stands for the policy's single limit.
+  const replacesSingleLimit = policy.limits.length === 1 && policy.limits[0]!.id === limit.id;
+  return replacesSingleLimit ? findReplaced(rules, { ...limit, id: policy.name }) : -1;
+}
+
+/** Returns the id that a limit would have without its `name`. */
+export function unnamedId(limit: Limit): string {
+  return readLimitId({ ...limit, name: undefined });
+}
+
+/** The limits that an override may replace. */
+interface Candidates {
+  readonly limits: readonly CompiledLimit[];
+  /** By limit: the name that decisions show. It is derived from the policy's if the limit has none. */
+  readonly shownNames: readonly string[];
+  /** Their different ids. */
+  readonly ids: readonly string[];
+  /** Set if they all have one id, and the override has just one limit that could be meant for it. */
+  readonly single: CompiledLimit | undefined;
+}
+
 /**
- * Returns the limits of a new override. If one replaces a limit with another id, it gets that id as its `name`.
- * Returns undefined if none needs that.
+ * Pins the limits of a new override. Returns undefined if each has the id of its counterpart already.
  * @param lists the limits of the override's plan, or else those of the policy and of all plans.
  * @throws TidegateError INVALID_OPTION if a limit without a name matches none, or if a name is that of another unit.
  */
@@ -18,64 +60,75 @@ export function pinLimits(
   written: readonly Limit[],
   lists: readonly NamedLimits[],
 ): Limit[] | undefined {
-  const known = lists.flatMap(({ limits }) => limits);
-  const names = lists.flatMap((list) => list.names);
-  const ids = [...new Set(known.map(({ id }) => id))];
   const given = written.flatMap(validateLimit);
-  const limits = compileLimits(given);
-  const unnamed = limits.filter(({ id, name }) => name === undefined || ids.includes(id));
-  const single = ids.length === 1 && unnamed.length === 1 ? known[0] : undefined;
-  const pinned = given.map((limit, index) => {
-    const { id, name, unit } = limits[index]!;
-    // Its name may be the derived one that decisions show.
-    const meant = known.filter((old, at) =>
-      ids.includes(id) ? old.id === id : names[at] === name,
-    );
-    const old = meant.find((old) => old.unit === unit);
-    if (old !== undefined) return old.id === id ? limit : { ...limit, name: old.id };
-    if (meant[0] !== undefined) {
-      const expected = `${meant[0].unit ? show(meant[0].unit) : "left out"}, as in the limit ${show(id)}`;
-      throw optionError(pathOf(field, index, "unit"), expected, unit);
-    }
-    if (name !== undefined) return limit;
-    // With its own id as its name, it is meant for the limits that requests bring.
-    if (limit.name === unnamedId(limit)) return limit;
-    const isAlike = single && single.unit === unit && isPermits(single) === isPermits(limit);
-    if (isAlike && limit.name === undefined) return { ...limit, name: single.id };
-    throw invalid({
-      path: pathOf(field),
-      wrong: `must match the id of a limit, ${joinWords(ids.map(show))}`,
-      got: show(id),
-      remedy: "set name to the id of the limit to replace, or to a new name to add a limit",
-    });
-  });
-  return pinned.some((limit, index) => limit !== given[index]) ? pinned : undefined;
+  const compiled = compileLimits(given);
+  const candidates = listCandidates(lists, compiled);
+
+  const pinned = given.map((limit, index) =>
+    pinLimit({ written: limit, compiled: compiled[index]!, field, index }, candidates),
+  );
+  const isChanged = pinned.some((limit, index) => limit !== given[index]);
+  return isChanged ? pinned : undefined;
 }
 
-export const unnamedId = (limit: Limit) => readLimitId({ ...limit, name: undefined });
+function listCandidates(lists: readonly NamedLimits[], own: readonly CompiledLimit[]): Candidates {
+  const limits = lists.flatMap((list) => list.limits);
+  const shownNames = lists.flatMap((list) => list.names);
+  const ids = [...new Set(limits.map(({ id }) => id))];
 
-/** Returns the index of the limit that `limit` replaces, or -1. */
-export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
-  return limits.findIndex(({ id, unit }) => id === limit.id && unit === limit.unit);
+  // A limit with a new name is an addition, not a replacement.
+  const replacing = own.filter(({ id, name }) => name === undefined || ids.includes(id));
+  const single = ids.length === 1 && replacing.length === 1 ? limits[0] : undefined;
+  return { limits, shownNames, ids, single };
+}
+
+/** One limit of an override, with its place in the list `field`. */
+interface OwnLimit {
+  readonly written: Limit;
+  readonly compiled: CompiledLimit;
+  readonly field: FieldName;
+  readonly index: number;
+}
+
+function pinLimit({ written, compiled, field, index }: OwnLimit, candidates: Candidates): Limit {
+  const { id, name, unit } = compiled;
+  const { limits, shownNames, ids, single } = candidates;
+
+  // Match by id, or else by the name that decisions show.
+  const matches = ids.includes(id)
+    ? limits.filter((limit) => limit.id === id)
+    : limits.filter((_, position) => shownNames[position] === name);
+  const counterpart = matches.find((limit) => limit.unit === unit);
+  if (counterpart !== undefined) {
+    return counterpart.id === id ? written : { ...written, name: counterpart.id };
+  }
+
+  const [ofOtherUnit] = matches;
+  if (ofOtherUnit !== undefined) {
+    const expectedUnit = ofOtherUnit.unit ? show(ofOtherUnit.unit) : "left out";
+    const expected = `${expectedUnit}, as in the limit ${show(id)}`;
+    throw optionError(pathOf(field, index, "unit"), expected, unit);
+  }
+
+  // A new name adds a limit. A limit with its own id as its name is meant for the limits that requests bring.
+  if (name !== undefined || written.name === unnamedId(written)) return written;
+
+  const fitsSingle =
+    single !== undefined && single.unit === unit && isPermits(single) === isPermits(written);
+  if (fitsSingle && written.name === undefined) return { ...written, name: single.id };
+
+  throw invalid({
+    path: pathOf(field),
+    wrong: `must match the id of a limit, ${joinWords(ids.map(show))}`,
+    got: show(id),
+    remedy: "set name to the id of the limit to replace, or to a new name to add a limit",
+  });
 }
 
 /**
- * Like findReplaced(), among the limits that a request brings. These are separate rules, so an override that changes
- * the period of a policy's limit must not change theirs. A rule with the name of the policy, as CL.THROTTLE sends it,
- * stands for the policy's single limit.
+ * Returns the warning for an override that replaces nothing.
+ * @param lost the id of a limit that the policy no longer has. Without it, the warning is about one request.
  */
-export function findReplacedRule(
-  rules: readonly CompiledLimit[],
-  written: Limit,
-  policy: { readonly name: string; readonly limits: readonly CompiledLimit[] },
-): number {
-  const limit = compileLimits([written])[0]!;
-  const index = findReplaced(rules, { ...limit, id: limit.name ?? unnamedId(written) });
-  const isSingle = policy.limits.length === 1 && policy.limits[0]!.id === limit.id;
-  return index < 0 && isSingle ? findReplaced(rules, { ...limit, id: policy.name }) : index;
-}
-
-/** @param lost the id of a limit that the policy no longer has. Without it, the warning is about one request. */
 export function unmatchedWarning(policy: string, lost?: string) {
   const message = lost
     ? `Policy ${policy} no longer has the limit "${lost}", so its overrides replace nothing. Set them again.`

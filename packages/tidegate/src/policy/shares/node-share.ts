@@ -1,7 +1,10 @@
-// The limits of one node under `onStoreFailure: "share"`. See docs/design/outages.md.
+// The limits of one node while its store is down, under `onStoreFailure: "share"`. Each node then counts alone, so it
+// gets the limits divided by the number of nodes. See docs/design/outages.md.
 //
-// Example: 10,000 units a minute on 8 nodes are a share of 1,250. A cost of 1,500 is decided under a limit of 1,500
-// with the share's rate. So it passes if the share is unused, and again 72 s later.
+// A single request may cost more than such a share, and must not be locked out for the whole outage. Example: 10,000
+// units a minute on 8 nodes are a share of 1,250. A cost of 1,500 is decided under a limit of 1,500 with the share's
+// rate. So it passes if the share is unused, and again 72 s later. A window would forget the excess at its end, so each
+// gets a "debt bucket" beside it, which enforces the rate.
 
 import { type CompiledLimit, isBucket } from "../../algorithms/dispatch.ts";
 import { bucketOf } from "../../algorithms/token-bucket/bucket-limit.ts";
@@ -9,8 +12,8 @@ import { type Policy, withOtherLimits } from "../policy.ts";
 import { isQuota } from "../thresholds.ts";
 import { partOfLimit } from "./share.ts";
 
-/** The last share of each policy. */
-const lastShares = new WeakMap<Policy, { readonly nodes: number; readonly share: Policy }>();
+/** For each policy: its share for ordinary costs, at the latest number of nodes. */
+const cachedShares = new WeakMap<Policy, { readonly nodes: number; readonly share: Policy }>();
 
 /**
  * Divides each limit by the number of nodes, but leaves room for `cost` if the whole limit has it. A share starts no
@@ -18,35 +21,45 @@ const lastShares = new WeakMap<Policy, { readonly nodes: number; readonly share:
  */
 export function shareOfPolicy(policy: Policy, nodes: number, cost = 0): Policy {
   if (nodes === 1 && policy.blockUs === 0) return policy;
-  if (lastShares.get(policy)?.nodes !== nodes)
-    lastShares.set(policy, { nodes, share: createShare(policy, nodes, 0) });
-  const { share } = lastShares.get(policy)!;
-  return cost > share.maxCost ? createShare(policy, nodes, cost) : share;
+
+  let cached = cachedShares.get(policy);
+  if (cached?.nodes !== nodes) {
+    cached = { nodes, share: createShare(policy, nodes, 0) };
+    cachedShares.set(policy, cached);
+  }
+  return cost > cached.share.maxCost ? createShare(policy, nodes, cost) : cached.share;
 }
 
 function createShare(policy: Policy, nodes: number, cost: number): Policy {
+  const parts: CompiledLimit[] = [];
+  const debtBuckets: CompiledLimit[] = [];
   const limitNames = [...policy.limitNames];
   const nearRemaining = policy.nearRemaining.map((near) => Math.floor(near / nodes));
-  const debts: CompiledLimit[] = [];
-  const limits = policy.limits.map((whole, index): CompiledLimit => {
+
+  for (const [index, whole] of policy.limits.entries()) {
     const part = partOfLimit(whole, 1, nodes);
-    if (whole.soft || part.limit === whole.limit) return part;
+    const canLockOut = !whole.soft && part.limit !== whole.limit;
     const needed = Math.min(cost, whole.limit);
-    if (isQuota(part)) {
-      debts.push(buildDebtBucket(part, needed));
+    parts.push(canLockOut && needed > part.limit ? withRoom(part, needed) : part);
+
+    if (canLockOut && isQuota(part)) {
+      // The buckets follow all other limits. In a decision, each appears under the name of its window.
+      debtBuckets.push(buildDebtBucket(part, needed));
       limitNames.push(limitNames[index]!);
       nearRemaining.push(nearRemaining[index]!);
     }
-    return needed > part.limit ? withRoom(part, needed) : part;
-  });
-  const share = withOtherLimits(policy, [...limits, ...debts]);
+  }
+
+  const share = withOtherLimits(policy, [...parts, ...debtBuckets]);
   return Object.freeze({ ...share, limitNames, nearRemaining });
 }
 
-/** Enlarges a share for one cost. Its rule stays the same, and so does its count. */
+/** Enlarges a share for one cost. Its `rule` stays the same, so that the key keeps its count. */
 function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
   if (isBucket(part)) return { ...part, ...bucketOf({ ...part, capacity: cost }), rule: part.rule };
-  // A window leaves the decision to its bucket: a sliding one takes up to two lengths to become empty.
+
+  // A window gets room to spare, and leaves the decision to its debt bucket. With a limit of just `cost` it would have
+  // to be empty, which takes a sliding window up to two lengths.
   return { ...part, limit: isQuota(part) ? cost + part.limit : cost };
 }
 
@@ -55,7 +68,7 @@ function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
  * costs it holds two shares, which is the most that the window allows at once.
  */
 function buildDebtBucket({ limit, windowUs }: CompiledLimit, cost: number): CompiledLimit {
-  // Named by its rate, so that the units of a larger share do not become the debt of a smaller one.
+  // Its id contains its rate, so that the units of a larger share do not become the debt of a smaller one.
   const name = `debt-${limit}-${windowUs}`;
   const bucket: CompiledLimit = {
     algorithm: "token-bucket",

@@ -1,4 +1,5 @@
-// Regions that split the limits of a policy by fixed weights.
+// Applies the option `regions`, which splits the limits of a policy by fixed weights. With `{ eu: 3, us: 1 }` and a
+// limit of 1,000, the nodes in "eu" share 750 units and those in "us" 250. So the regions need no common store.
 
 import { isRecord, optionError, positiveInteger } from "../../options/options.ts";
 import { show } from "../../options/problem.ts";
@@ -8,25 +9,30 @@ import { partOfLimit } from "./share.ts";
 const MAX_WEIGHT = 1_000;
 
 /**
- * Returns a policy as a node in `region` has it.
+ * Returns the policy with a `partOf` that reduces any limit to the part of `region`; unchanged if it has no regions.
  * @throws TidegateError INVALID_OPTION naming the option, if a weight is invalid or the region has none.
  */
 export function inRegion(base: PolicyBase, region: string): PolicyBase {
   const { regions } = base.settings;
   if (regions === undefined) return base;
+
   const field = ["policies", base.name, "regions"];
   if (!isRecord(regions)) {
     throw optionError(field, "an object with a weight for each region", regions);
   }
-  let whole = 0;
-  let weight: number | undefined;
+
+  const weights = new Map<string, number>();
+  let totalWeight = 0;
   for (const [name, value] of Object.entries(regions)) {
-    const checked = positiveInteger([...field, name], value, MAX_WEIGHT);
-    whole += checked;
-    if (name === region) weight = checked;
+    const weight = positiveInteger([...field, name], value, MAX_WEIGHT);
+    weights.set(name, weight);
+    totalWeight += weight;
   }
-  if (weight !== undefined)
-    return { ...base, partOf: (limit) => partOfLimit(limit, weight, whole) };
-  const expected = `an object with a weight for the limiter's region ${show(region)}`;
-  throw optionError(field, expected, regions);
+
+  const ownWeight = weights.get(region);
+  if (ownWeight === undefined) {
+    const expected = `an object with a weight for the limiter's region ${show(region)}`;
+    throw optionError(field, expected, regions);
+  }
+  return { ...base, partOf: (limit) => partOfLimit(limit, ownWeight, totalWeight) };
 }

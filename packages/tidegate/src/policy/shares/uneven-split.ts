@@ -1,4 +1,6 @@
-// Each region gets whole units, and at least one. So the parts of a small limit may not add up to it.
+// Warns if the `regions` of a policy cannot split one of its limits well. Each region gets whole units, and at least
+// one, so the parts of a small limit may not add up to it. For example, three equal regions allow 1 + 1 + 1 = 3 units,
+// whether the limit is 2 or 5.
 
 import { show } from "../../options/problem.ts";
 import type { LimitSet } from "../limit-set.ts";
@@ -7,15 +9,19 @@ import { partOfLimit } from "./share.ts";
 /** The share of a limit that rounding may lose without a warning. */
 const MAX_LOSS = 0.1;
 
-/** Returns a warning if the policy's `regions` cannot split one of these limits. */
+/** Returns a warning for the first limit whose parts allow more than it does, or much less. */
 export function findUnevenSplit({ base, limits, names }: LimitSet) {
-  if (base.settings.regions === undefined) return undefined;
-  const weights = Object.values(base.settings.regions);
-  const whole = weights.reduce((sum, weight) => sum + weight);
+  const { regions } = base.settings;
+  if (regions === undefined) return undefined;
+
+  const weights = Object.values(regions);
+  const totalWeight = sumOf(weights);
   for (const [index, limit] of limits.entries()) {
-    const parts = weights.map((weight) => partOfLimit(limit, weight, whole).limit);
-    const total = parts.reduce((sum, units) => sum + units);
-    if (total <= limit.limit && total >= (1 - MAX_LOSS) * limit.limit) continue;
+    const parts = weights.map((weight) => partOfLimit(limit, weight, totalWeight).limit);
+    const total = sumOf(parts);
+    const isCloseEnough = total <= limit.limit && total >= (1 - MAX_LOSS) * limit.limit;
+    if (isCloseEnough) continue;
+
     const message =
       `The regions of policy ${base.name} cannot split its limit ${show(names[index])} of ${limit.limit}: they ` +
       `allow ${parts.join(" + ")} = ${total}. Move that limit to a policy without regions, on a store that all ` +
@@ -23,4 +29,8 @@ export function findUnevenSplit({ base, limits, names }: LimitSet) {
     return { code: "TIDEGATE_UNEVEN_SPLIT", message };
   }
   return undefined;
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
 }
