@@ -22,7 +22,7 @@ export function waitCount({ limit }: LimitBase, state: State, cost: number, end:
   return fits ? 0 : end - state.now;
 }
 
-/** Adds `units` to the count, without a look at the limit. */
+/** Adds `units` to the count, without checking the limit. */
 export function takeCount({ numbers, at }: State, units: number): void {
   numbers[at + COUNT]! += units;
 }

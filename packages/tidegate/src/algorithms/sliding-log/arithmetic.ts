@@ -83,7 +83,7 @@ export function waitSlidingLog(limit: SlidingLogLimit, state: State, cost: numbe
   return log.timeAt(index) + limit.windowUs - now;
 }
 
-/** Adds `cost` units to the log, at the time `takenAt`, without a look at the limit. */
+/** Adds `cost` units to the log, at the time `takenAt`, without checking the limit. */
 export function takeSlidingLog(state: State, cost: number, takenAt = state.now): void {
   const { numbers, at } = state;
   const log = logOf(state);
