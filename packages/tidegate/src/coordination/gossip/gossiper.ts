@@ -1,397 +1,219 @@
-// Runs the anti-entropy rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and
-// leaves it.
+// Drives the anti-entropy of a node, from its start to its departure. In each round, about once per `interval`, it
+// publishes this node's counts and chooses a few random peers to exchange counts with. exchanges.ts has the messages.
+// "Near" peers are those of this region, and "far" ones those of others.
 
-import { withResolvers } from "../../platform/es2024.ts";
-import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { waitAtMost } from "../../ports/timer.ts";
+import type { ActiveKey } from "./counts/counted-key.ts";
 import type { NodeContext } from "./counts/node-context.ts";
-import type { ActiveKey } from "./counts/register.ts";
-import type { CheckedGossip } from "./gossip-options.ts";
-import type { Joining } from "./membership/joining.ts";
-import type { Peers } from "./membership/peers.ts";
-import { Congestion } from "./replication/congestion.ts";
+import { Exchanges, type ExchangesOptions } from "./exchanges.ts";
 import type { Publisher } from "./replication/publisher.ts";
-import type { RemoteUsage } from "./replication/remote-usage.ts";
-import type { ReceivedMessage, Replica } from "./replication/replica.ts";
-import { RequestQueue } from "./replication/request-queue.ts";
 import { TriggeredUpdates } from "./replication/triggered-updates.ts";
-import type { StateTransfer } from "./state-transfer/state-transfer.ts";
-import { ByteWriter } from "./wire/bytes.ts";
-import { type MessageKind, MessageWriter } from "./wire/message.ts";
-import { readMessage } from "./wire/read-message.ts";
-import type { SignedTransport } from "./wire/signed-transport.ts";
 
-export interface GossiperOptions {
-  readonly gossip: CheckedGossip;
-  readonly replica: Replica;
-  readonly peers: Peers;
-  readonly joining: Joining;
+export interface GossiperOptions extends Omit<ExchangesOptions, "isLeaving"> {
   readonly publisher: Publisher;
-  readonly usage: RemoteUsage;
-  readonly stateTransfer: StateTransfer;
-  readonly transport: SignedTransport;
-  readonly timer: Timer;
-  /** Called after each round that a timer has started. The first ones run before the limiter has its policies. */
-  readonly eachRound: () => void;
+  /** Called after each round that a timer has started. The first rounds run before the limiter has its policies. */
+  readonly afterRound: () => void;
 }
 
-/** Nodes of a region that exchange counts with other regions. */
+/** Only this many nodes of a region, its bridges, exchange counts with other regions. */
 const BRIDGES = 2;
 
-/** Longest wait for an answer before the next request, in rounds. */
-const MAX_TIMEOUT_ROUNDS = 2;
+/** The number of unreachable peers that a joining node asks in each round. Afterwards it asks one. */
+const MAX_PROBES_WHILE_JOINING = 16;
 
-/** Follow-up requests to one node in a round, if its counts do not fit one message. */
-const MAX_FOLLOW_UPS = 16;
+// A node that leaves asks a few peers again and again, until one confirms its last counts or the time is up.
+const LEAVE_PEERS = 3;
+const LEAVE_RETRY_MS = 20;
+const LEAVE_TIMEOUT_MS = 500;
 
-/** Unreachable nodes that a joining node asks in each round. */
-const MAX_PROBES = 16;
-
-/** Longest wait for a confirmation when the node leaves. */
-const LEAVE_MS = 500;
-const LEAVE_STEP_MS = 20;
-/** After this many microseconds, an unanswered request no longer holds back a new one. */
-const ASK_AGAIN_US = 50_000;
-
-/** The range of the timestamps' random origin: 142 years, so that those of two runs practically never overlap. */
-const TIMESTAMP_RANGE_US = 2 ** 52;
+/** If its transport cannot be opened, a node stays "opening", and works alone. */
+type Phase = "opening" | "open" | "leaving" | "closed";
 
 export class Gossiper {
   readonly #context: NodeContext;
   readonly #options: GossiperOptions;
-  readonly #requests: RequestQueue;
-  readonly #congestion = new Congestion();
+  readonly #exchanges: Exchanges;
   readonly #updates: TriggeredUpdates;
-  /** Buffer of all outgoing messages. Each one is sent before the next is written. */
-  readonly #writer = new ByteWriter();
-  #cancel: (() => void) | undefined;
-  /** Whether the transport is open. */
-  #isOpen = false;
-  #isClosed = false;
-  #isLeaving = false;
-  #nextFarAt = Number.NEGATIVE_INFINITY;
-  /** Resolves when a peer confirms that this node has left. */
-  readonly #departure = withResolvers<void>();
-  /** When the open requests were sent, by address. Each round clears it, because some peers never answer. */
-  readonly #waitingSince = new Map<string, number>();
-  /** Follow-up requests in the present round, by address. */
-  readonly #followUps = new Map<string, number>();
-  /** Zero of the timestamps in messages. Random, so that timestamps of an earlier run are out of range. */
-  readonly #timestampZero: number;
-  readonly #startedAt: number;
+  #phase: Phase = "opening";
+  #cancelNextRound: (() => void) | undefined;
+  #nextFarExchangeAt = Number.NEGATIVE_INFINITY;
 
   constructor(context: NodeContext, options: GossiperOptions) {
     this.#context = context;
     this.#options = options;
-    const { steady, random } = context;
-    this.#startedAt = steady();
-    this.#timestampZero = this.#startedAt - Math.floor(random.next() * TIMESTAMP_RANGE_US) - 1;
-    const { intervalMs, fanout } = options.gossip;
-    this.#requests = new RequestQueue({
-      timer: options.timer,
-      steady,
-      send: (address) => this.#ask(address),
-      timeoutMs: intervalMs / fanout,
-      maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs,
-    });
+    this.#exchanges = new Exchanges(context, { ...options, isLeaving: () => this.#isStopping() });
     this.#updates = new TriggeredUpdates(context, {
       timer: options.timer,
       publisher: options.publisher,
-      exchange: (max) => {
-        // The other peers get the new counts in the push that follows their answer, unless they decline it.
-        const idle = options.peers.near().filter((address) => !this.#isWaitingFor(address));
-        const addresses = this.#chooseRandom(idle, max);
-        this.#requests.add(addresses);
-        return addresses.length;
-      },
+      exchange: (max) => this.#askIdlePeers(max),
     });
   }
 
   /**
    * Starts the rounds at once, and the exchange of messages when the transport is open.
-   * @throws the transport's error if it cannot be opened. The node then works alone.
+   * @throws the transport's error if it cannot be opened.
    */
   async open(): Promise<void> {
-    this.#round();
+    const { transport, joining } = this.#options;
+    this.#runRound();
+
     try {
-      await this.#options.transport.open((message) => this.#receive(message));
+      await transport.open((message) => {
+        if (this.#phase !== "closed") this.#exchanges.receive(message);
+      });
     } catch (error) {
-      this.#options.joining.end();
+      joining.end();
       throw error;
     }
-    if (this.#isLeaving) return;
-    this.#isOpen = true;
-    this.#cancel?.();
-    this.#round();
+    if (this.#isStopping()) return;
+
+    // Ask the peers now, instead of waiting for the next round.
+    this.#phase = "open";
+    this.#cancelNextRound?.();
+    this.#runRound();
   }
 
   /** Sends the remaining counts to a peer, and closes the transport. */
   async close(): Promise<void> {
-    if (this.#isClosed) return;
-    this.#cancel?.();
-    this.#requests.stop();
+    if (this.#phase === "closed") return;
+
+    this.#cancelNextRound?.();
+    this.#exchanges.queue.stop();
     this.#updates.stop();
-    this.#isLeaving = true;
+    this.#phase = "leaving";
     await this.#leave();
-    this.#isClosed = true;
+
+    this.#phase = "closed";
     this.#options.joining.end();
     await this.#options.transport.close();
   }
 
-  /** Sends the new units of a key to the nodes of this region, without waiting for the next round. */
-  trigger(key: ActiveKey): void {
-    if (this.#isOpen && !this.#isLeaving) this.#updates.add(key);
+  /** Sends the new units of a key to near peers, without waiting for the next round. */
+  reportEarly(key: ActiveKey): void {
+    if (this.#phase === "open") {
+      this.#updates.add(key);
+    }
   }
 
-  #round(): void {
-    const { steady, cluster, random } = this.#context;
-    const { gossip, publisher, peers, eachRound, timer, replica, stateTransfer, joining } =
-      this.#options;
-    if (this.#isLeaving) return;
-    const now = steady();
-    // Vary the interval, so that nodes that started together do not stay in step.
-    const nextMs = gossip.intervalMs * (0.9 + 0.2 * random.next());
-    this.#cancel = timer.after(nextMs, () => {
-      this.#round();
-      eachRound();
-    });
-    cluster.round += 1;
-    replica.own.asOf = now;
+  #isStopping(): boolean {
+    return this.#phase === "leaving" || this.#phase === "closed";
+  }
+
+  #runRound(): void {
+    if (this.#isStopping()) return;
+    const { publisher, peers, replica, joining, pageServer } = this.#options;
+    const now = this.#context.steady();
+    const roundMs = this.#scheduleNextRound();
+
+    this.#context.cluster.round += 1;
+    replica.markOwnCurrent(now);
     publisher.publish(now);
     peers.refresh(now);
-    this.#followUps.clear();
-    this.#waitingSince.clear();
-    this.#congestion.forgetIdlePeers(now);
-    if (!this.#isOpen) return;
-    // Also ask unreachable nodes, and own addresses that may belong to another node by now.
-    const unreachable = this.#chooseRandom(peers.unreachable(), cluster.hasJoined ? 1 : MAX_PROBES);
-    const sources = this.#chooseRandom(stateTransfer.startRound(now), 1);
-    // A slow peer of another region might not be asked again otherwise.
-    const slow = cluster.hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
-    const own = peers.startOwnAddressChecks(now);
-    const probed = new Set([...unreachable, ...slow, ...sources, ...own]);
-    for (const address of probed) {
-      if (!this.#isHeldBack(address)) this.#request(address);
+    this.#exchanges.startRound(now);
+    if (this.#phase === "opening") return;
+
+    pageServer.dropIdleListings(now);
+    for (const address of this.#chooseProbes(now)) {
+      this.#exchanges.probe(address);
     }
-    this.#requests.start(this.#chooseTargets(now), nextMs);
+    this.#exchanges.queue.start(this.#choosePartners(now), roundMs);
     joining.update(now);
   }
 
-  /** Returns the nodes to ask, in order: some of this region, and every `regionInterval` one of each other region. */
-  #chooseTargets(now: number): string[] {
+  /** Returns the time until the next round. */
+  #scheduleNextRound(): number {
+    const { gossip, timer, afterRound } = this.#options;
+    // Vary the interval by 10 %, so that nodes that started together do not stay in step.
+    const roundMs = gossip.intervalMs * (0.9 + 0.2 * this.#context.random.next());
+    this.#cancelNextRound = timer.after(roundMs, () => {
+      this.#runRound();
+      afterRound();
+    });
+    return roundMs;
+  }
+
+  /** Returns the peers to ask in this round, in order: some near ones, and when due, one in each other region. */
+  #choosePartners(now: number): string[] {
     const { peers, gossip, replica } = this.#options;
     const near = this.#chooseRandom(peers.near(), gossip.fanout);
-    if (now < this.#nextFarAt) return near;
-    this.#nextFarAt = now + 1_000 * gossip.regionIntervalMs;
+    if (now < this.#nextFarExchangeAt) return near;
+    this.#nextFarExchangeAt = now + 1_000 * gossip.regionIntervalMs;
+
+    // All nodes of a region sort their ids in the same way, so they agree on the bridges.
     const isBridge = peers.nearInstances().indexOf(replica.own.instance) < BRIDGES;
     if (!isBridge) return near;
+
+    // Far peers go first: a round may end before its last requests, and near ones are asked again in the next round.
     const far = [...peers.far().values()].flatMap((addresses) => this.#chooseRandom(addresses, 1));
-    // Other regions go first: a round may end before its last requests, and near nodes are asked again in the next one.
     return [...far, ...near];
   }
 
-  #chooseRandom(addresses: readonly string[], count: number): string[] {
-    const { random } = this.#context;
-    const rest = [...addresses];
-    return Array.from({ length: Math.min(count, rest.length) }, () => {
-      const index = Math.floor(random.next() * rest.length);
-      const chosen = rest[index]!;
-      rest[index] = rest[0]!;
-      rest.shift();
-      return chosen;
-    });
+  /** Returns the addresses to ask besides the partners. */
+  #chooseProbes(now: number): Set<string> {
+    const { peers, stateTransfer, joining } = this.#options;
+    const { hasJoined } = this.#context.cluster;
+
+    const unreachableCount = hasJoined ? 1 : MAX_PROBES_WHILE_JOINING;
+    const unreachable = this.#chooseRandom(peers.unreachable(), unreachableCount);
+    const transferSource = this.#chooseRandom(stateTransfer.startRound(now), 1);
+    // A slow peer in another region might not be asked again otherwise.
+    const slow = hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
+    // An address of this node may belong to another one by now.
+    const own = peers.startOwnAddressChecks(now);
+
+    return new Set([...unreachable, ...slow, ...transferSource, ...own]);
   }
 
-  /** Sends a request whose answer the queue waits for. */
-  #ask(address: string): void {
-    if (this.#isHeldBack(address)) return;
+  /** Starts up to `max` exchanges between two rounds, and returns their number. */
+  #askIdlePeers(max: number): number {
+    // A peer that we have just asked gets the new counts in the push that follows its answer, unless it declines that.
+    const near = this.#options.peers.near();
+    const idle = near.filter((address) => !this.#exchanges.isWaitingFor(address));
 
-    this.#requests.expectAnswer(address);
-    this.#waitingSince.set(address, this.#context.steady());
-    this.#request(address);
+    const chosen = this.#chooseRandom(idle, max);
+    this.#exchanges.queue.add(chosen);
+    return chosen.length;
   }
 
-  #isWaitingFor(address: string): boolean {
-    const since = this.#waitingSince.get(address);
-    return since !== undefined && this.#context.steady() - since < ASK_AGAIN_US;
-  }
-
-  #isHeldBack(address: string): boolean {
-    const now = this.#context.steady();
-
-    // A node that is leaving has no time to wait, and a state transfer that pauses would time out and start again.
-    const isUrgent = this.#isLeaving || this.#options.stateTransfer.isPageDue(address, now);
-    return !isUrgent && this.#congestion.holdsBack(address, now);
-  }
-
-  #request(address: string): void {
-    this.#congestion.recordRequest(address, this.#context.steady());
-    const writer = this.#startMessage("syn", address);
-    writer.end(false);
-    this.#options.transport.send(address, writer.bytes);
-  }
-
-  #receive(bytes: Uint8Array): void {
-    if (this.#isClosed) return;
-    const { peers, replica, usage } = this.#options;
-    const { own } = replica;
-    const now = this.#context.steady();
-    usage.startMessage();
-    const message = readMessage(bytes);
-    const { header } = message;
-    const received = replica.receive(message, now, this.#timeOf(header.echo));
-    usage.endMessage();
-    if (header.instance === own.instance) {
-      peers.addOwnAddress(header.to, now);
-      return;
-    }
-    // Ignore an answer to no message of ours: it is a replay, or was meant for the previous run of this node.
-    if (header.kind !== "syn" && !received.isAnswer) return;
-    peers.addAlias(header.askedAddress, header.address);
-    const node = replica.find(header.instance);
-    const wasUnreachable = node?.isUnreachable !== false;
-    if (header.kind === "syn") {
-      // Ask a node that has just appeared at once. Its answer contains all counts, so the ack may decline a push.
-      if (wasUnreachable) this.#followUp(header.address);
-      this.#answer("ack", received);
-      return;
-    }
-    this.#requests.recordAnswer(header.askedAddress, bytes.length);
-    if (wasUnreachable && node !== undefined && !peers.isUnreachable(node, now)) peers.refresh(now);
-    if (header.kind === "ack") {
-      const answer = { roundTripUs: received.roundTripUs, bytes: bytes.length };
-      this.#congestion.recordAnswer(header.askedAddress, answer, now);
-      this.#receiveAck(received);
-    }
-    if (!this.#isLeaving) this.#requests.sendNext();
-  }
-
-  /** Pushes the counts that a node lacks according to its answer, and asks again if the answer was incomplete. */
-  #receiveAck(received: ReceivedMessage): void {
-    const { header, versions, isComplete } = received;
-    const { replica, stateTransfer, joining } = this.#options;
-    const { own } = replica;
-    this.#waitingSince.delete(header.askedAddress);
-    // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
-    const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
-    const wantsPage = !this.#isLeaving && stateTransfer.receive(received, this.#context.steady());
-    if (wantsPage) this.#ask(header.address);
-    else if (!isComplete) this.#followUp(header.address);
-    else if (!replica.lacksCounts || stateTransfer.hasCompleted) joining.recordComplete(header);
-    if (!this.#isLeaving) return;
-    // Give the push time to arrive before asking for its confirmation.
-    this.#waitingSince.set(header.askedAddress, this.#context.steady());
-    if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
-    else if (!isPushed) this.#followUp(header.address);
-  }
-
-  #followUp(address: string): void {
-    const count = this.#followUps.get(address) ?? 0;
-    if (count >= MAX_FOLLOW_UPS) return;
-    this.#followUps.set(address, count + 1);
-    this.#ask(address);
-  }
-
-  /** Sends the counts that a node lacks, and returns whether all of them fitted. */
-  #answer(kind: MessageKind, received: ReceivedMessage): boolean {
-    const { header, versions } = received;
-    const { replica, transport, stateTransfer } = this.#options;
-    const isFar = header.region !== replica.own.region;
-    // If another node is already sending its counts, a push would repeat them.
-    const declinesPush = kind === "ack" && this.#requests.isBusy;
-    if (kind === "ack" && !declinesPush && !isFar && this.#isBehind(versions)) {
-      this.#requests.expectAnswer(header.address);
-    }
-    const writer = this.#startMessage(kind, header.address, received, declinesPush);
-    const emptyLength = writer.bytes.length + 1;
-    const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
-      // A region has the latest counts of its running nodes, and needs none for limits that are split by region.
-      const isTheirs = node.region === header.region && !node.isUnreachable && !node.isObsolete;
-      return !isFar || !(isTheirs || register?.key.policy?.isRegional);
-    });
-    if (kind === "ack" && isComplete)
-      stateTransfer.writePage(writer, header, this.#context.steady());
-    if (kind === "ack" || writer.bytes.length > emptyLength) {
-      transport.send(header.address, writer.bytes);
-    }
-    return isComplete;
-  }
-
-  /** Whether a node with these versions has newer counts than this one. */
-  #isBehind(versions: ReadonlyMap<string, number>): boolean {
-    return [...versions].some(([instance, version]) => {
-      return version > (this.#options.replica.find(instance)?.version ?? 0);
-    });
-  }
-
-  #startMessage(
-    kind: MessageKind,
-    to: string,
-    answered?: ReceivedMessage,
-    declinesPush = false,
-  ): MessageWriter {
-    const { replica, gossip, stateTransfer } = this.#options;
-    const { instance, address, region } = replica.own;
-    const now = this.#context.steady();
-    replica.own.asOf = now;
-    const header = {
-      kind,
-      instance,
-      address,
-      region,
-      to,
-      hasJoined: this.#context.cluster.hasJoined,
-      askedAddress: answered?.header.to ?? "",
-      declinesPush,
-      hasAllCounts: replica.hasAllCounts,
-      wanted: kind === "syn" ? stateTransfer.wantedFrom(to, now) : undefined,
-      timestamp: Math.floor(now - this.#timestampZero),
-      echo: answered?.header.timestamp ?? 0,
-    };
-    const writer = new MessageWriter(
-      this.#writer,
-      header,
-      now,
-      gossip.maxMessageBytes,
-      answered?.digest,
-    );
-    writer.digest(kind === "push" ? [] : replica.listed());
-    return writer;
-  }
-
-  /**
-   * Returns when this node wrote the message with a given timestamp; -Infinity if it wrote none. The answer to it was
-   * written later, so the ages in the answer are counted from this time. Counted from its arrival, slow messages would
-   * look too recent, and a node that has stopped would never count as unreachable.
-   */
-  #timeOf(timestamp: number): number {
-    const time = this.#timestampZero + timestamp;
-    const isValid = time >= this.#startedAt && time <= this.#context.steady();
-    return isValid ? time : Number.NEGATIVE_INFINITY;
-  }
-
-  /** Sends all counts and the departure to up to three nodes, and waits until one of them confirms. */
+  /** Publishes the last counts and the departure, and waits until a peer has them. */
   async #leave(): Promise<void> {
     const { peers, publisher, replica, timer } = this.#options;
-    const { steady } = this.#context;
     const near = peers.near();
-    publisher.publish(steady(), Number.POSITIVE_INFINITY);
-    replica.own.hasLeft = true;
-    replica.own.version += 1;
-    const targets = this.#chooseRandom(
-      near.length > 0 ? near : [...peers.far().values()].flat(),
-      3,
-    );
+    publisher.publishAll(this.#context.steady());
+    replica.markOwnLeft();
+
+    const candidates = near.length > 0 ? near : [...peers.far().values()].flat();
+    const targets = this.#chooseRandom(candidates, LEAVE_PEERS);
     if (targets.length === 0) return;
-    // Messages may be lost, and only an answer written after the push confirms it. So ask repeatedly.
-    const ask = () => {
-      for (const address of targets) if (!this.#isWaitingFor(address)) this.#ask(address);
+
+    // Messages may be lost, and only an answer that was written after our push confirms it. So ask repeatedly.
+    const askTargets = () => {
+      for (const address of targets) {
+        if (!this.#exchanges.isWaitingFor(address)) this.#exchanges.ask(address);
+      }
     };
     const cancels: (() => void)[] = [];
-    for (let ms = LEAVE_STEP_MS; ms < LEAVE_MS; ms += LEAVE_STEP_MS) {
-      cancels.push(timer.after(ms, ask));
+    for (let ms = LEAVE_RETRY_MS; ms < LEAVE_TIMEOUT_MS; ms += LEAVE_RETRY_MS) {
+      cancels.push(timer.after(ms, askTargets));
     }
-    ask();
-    await waitAtMost(LEAVE_MS, timer, this.#departure.promise);
-    for (const cancel of cancels) cancel();
+    askTargets();
+
+    await waitAtMost(LEAVE_TIMEOUT_MS, timer, this.#exchanges.departureConfirmed);
+    for (const cancel of cancels) {
+      cancel();
+    }
+  }
+
+  /** Returns up to `count` different addresses, by a partial Fisher-Yates shuffle. */
+  #chooseRandom(addresses: readonly string[], count: number): string[] {
+    const rest = [...addresses];
+    const chosen: string[] = [];
+    while (chosen.length < count && rest.length > 0) {
+      const index = Math.floor(this.#context.random.next() * rest.length);
+      chosen.push(rest[index]!);
+      rest[index] = rest[0]!;
+      rest.shift();
+    }
+    return chosen;
   }
 }

@@ -3,7 +3,7 @@
 import { type Gossip, wrapGossip } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
 import { defaultMaxBytes } from "../../runtime/system.ts";
-import { lookUpIn } from "./allowance/key-policies.ts";
+import { createLimitLookup } from "./allowance/key-policies.ts";
 import { countingStore } from "./counts/counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
 import { GossipingStore } from "./gossiping-store.ts";
@@ -32,18 +32,27 @@ export function gossip(options: GossipOptions): Gossip {
       const { clock, random, maxBytes = defaultMaxBytes() } = context;
       const store = countingStore({ clock, random, maxBytes });
       const instance = createInstance(random);
-      const lookup = lookUpIn(context.policies, (candidate) => candidate instanceof GossipingStore);
-      const parts = { store, instance, gossip: checked, maxBytes };
-      return new GossipingStore({ ...context, ...lookup, ...parts });
+      const lookup = createLimitLookup(
+        context.policies,
+        (other) => other instanceof GossipingStore,
+      );
+      return new GossipingStore({
+        ...context,
+        ...lookup,
+        store,
+        instance,
+        gossip: checked,
+        maxBytes,
+      });
     },
   });
 }
 
-/** Returns an id for this start of the node: 16 hexadecimal digits. */
+/** Returns a random id for this run of the node: 16 hexadecimal digits. */
 function createInstance(random: Random): string {
-  const part = () =>
-    Math.floor(random.next() * 2 ** 32)
-      .toString(16)
-      .padStart(8, "0");
-  return part() + part();
+  const eightDigits = () => {
+    const bits = Math.floor(random.next() * 2 ** 32);
+    return bits.toString(16).padStart(8, "0");
+  };
+  return eightDigits() + eightDigits();
 }

@@ -6,13 +6,10 @@ import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
-import { CountedKey } from "../../../src/coordination/gossip/counts/register.ts";
+import { CountedKey } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";
-import {
-  type Header,
-  MAX_VERSION,
-  MESSAGE_VERSION,
-} from "../../../src/coordination/gossip/wire/message.ts";
+import { MAX_VERSION, MESSAGE_VERSION } from "../../../src/coordination/gossip/wire/layout.ts";
+import type { Header } from "../../../src/coordination/gossip/wire/message.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";

@@ -1,13 +1,11 @@
 // Writes messages like a node, and merges them.
 
-import {
-  CountedKey,
-  NodeState,
-  type Register,
-} from "../../../src/coordination/gossip/counts/register.ts";
+import { CountedKey, type Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
+import { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
 import type { Replica } from "../../../src/coordination/gossip/replication/replica.ts";
 import { ByteWriter } from "../../../src/coordination/gossip/wire/bytes.ts";
-import { type Header, MessageWriter } from "../../../src/coordination/gossip/wire/message.ts";
+import type { Header } from "../../../src/coordination/gossip/wire/message.ts";
+import { MessageWriter } from "../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 
 /** Returns a header with default values for the other fields. */
@@ -76,16 +74,14 @@ export function updateRegister(
   fields: Partial<Pick<Register, "units" | "demand" | "reset" | "windows">>,
   now = 0,
 ): void {
-  const { node } = register;
+  const node = register.node as NodeState;
   Object.assign(register, fields, { updatedAt: now });
   node.recordWrite(register, node.version + 1);
 }
 
 /** Creates a node of an address. */
 export function nodeStateOf(instance: string, address = `at-${instance}`, region = ""): NodeState {
-  const node = new NodeState(instance);
-  node.address = address;
-  node.region = region;
+  const node = new NodeState(instance, { address, region });
   node.version = 1;
   node.asOf = 0;
   return node;
@@ -101,6 +97,6 @@ export function messageOf(
   const writer = new MessageWriter(new ByteWriter(), header, now, maxBytes);
   writer.digest([]);
   for (const [node, from] of deltas) writer.delta(node, from, () => true);
-  writer.end(false);
+  writer.end();
   return writer.bytes.slice();
 }

@@ -1,6 +1,7 @@
 // Parts of a node without the rest: a store, a policy, a key and the registers of other nodes, on a manual clock.
 
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import type { Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
 import { encodeDemand } from "../../../src/coordination/gossip/counts/demand.ts";
@@ -9,7 +10,7 @@ import {
   createClusterView,
   type NodeContext,
 } from "../../../src/coordination/gossip/counts/node-context.ts";
-import type { NodeState, Register } from "../../../src/coordination/gossip/counts/register.ts";
+import type { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
 import type { Limit } from "../../../src/index.ts";
 import { createPolicy, type Policy } from "../../../src/policy/policy.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
@@ -61,7 +62,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     other(demand: number, fields: RegisterFields = {}): Register {
       others += 1;
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
-      node.isUnreachable = false;
+      node.liveness.isUnreachable = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
       register.ids = limitIdsOf(policy.limits);
       setFields(register, { demand: encodeDemand(demand), ...fields });

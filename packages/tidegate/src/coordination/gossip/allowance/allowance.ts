@@ -1,26 +1,28 @@
-// How a node decides, although it sees the units of its peers only later. docs/gossip-rules.md has the reasons.
+// How a node decides, although the units of its peers arrive late. There are six rules, and docs/gossip-rules.md has
+// their reasons. This file applies rules 3 to 5 to a request, before the memory store decides it.
 //
 // 1. Count everything: the store has the whole limit, and the units of all nodes     counts/remote-units.ts
 // 2. Pay late units from the refill that a full bucket has lost meanwhile            replication/late-units.ts
-// 3. Report early if this node has spent much of a key                               this file
+// 3. Report early, before the next round, if this node has spent much of a key       this file
 // 4. Thin out the requests of a key that is over its limit                           thinning.ts
-// 5. With `partition: share`, keep to the share of this side                         counts/partition-share.ts
+// 5. With `partition: share`, keep to the share of this side of a partition          counts/partition-share.ts
 // 6. With `maxOvershoot`, never report the few units that a key gets on credit       counts/credit.ts
 
 import type { Policy } from "../../../policy/policy.ts";
+import { createAvailability } from "../counts/availability.ts";
+import type { ActiveKey } from "../counts/counted-key.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import { advanceShares } from "../counts/partition-share.ts";
-import type { ActiveKey } from "../counts/register.ts";
-import { createAvailability } from "../counts/remote-units.ts";
 import { thinOut } from "./thinning.ts";
 
-/** The part of a key's units that all nodes together may spend before they report. */
-const UNREPORTED_PART = 0.5;
+/** The fraction of a key's remaining units that all nodes together may spend before they report. */
+const UNREPORTED_FRACTION = 0.5;
 
 export class Allowance {
   readonly #context: NodeContext;
   readonly #reportEarly: (key: ActiveKey) => void;
+  /** The units that the key of the present request has left. All requests reuse this object, for speed. */
   readonly #available = createAvailability();
 
   constructor(context: NodeContext, reportEarly: (key: ActiveKey) => void) {
@@ -28,51 +30,83 @@ export class Allowance {
     this.#reportEarly = reportEarly;
   }
 
-  /** Returns 0 if the store decides a request. Otherwise it is denied, for this many microseconds. */
-  waitFor(key: ActiveKey, policy: Policy, cost: number, now: number): number {
-    const context = this.#context;
+  /**
+   * Records a request as demand for its key, and screens it.
+   * @returns 0 if the store is to decide the request. Otherwise it is denied, for this many microseconds.
+   */
+  screen(key: ActiveKey, policy: Policy, cost: number, now: number): number {
+    const { store, intervalUs, overUs } = this.#context;
     const available = this.#available;
-    context.store.measureAvailability(policy, key.counted, context.intervalUs, available);
+    store.measureAvailability(policy, key.counted, intervalUs, available);
+
+    // The store will deny a cost that is too large. If the key still has units, that request does not count as demand,
+    // because it must not thin out the smaller requests that fit.
     const fitsStore = cost <= available.remaining;
-    // A cost that is too large for the units left must not thin out the smaller requests that fit.
     if (!fitsStore && available.remaining > 0) return 0;
-    key.demand.requested += cost;
+
+    key.demand.add(cost);
     key.fraction = 1;
-    let waitUs = fitsStore ? this.#keepToShare(key, policy, cost) : 0;
-    if (fitsStore && waitUs === 0) {
-      if (now < key.overUntil) waitUs = thinOut(context, { key, policy, cost, now }, available);
-      else if (key.unpublished + cost > this.#maxUnreported(policy)) this.#reportEarly(key);
+
+    const waitUs = fitsStore ? this.#applyRules(key, policy, cost, now) : 0;
+    if (!fitsStore || waitUs > 0) {
+      key.markOverLimit(now + overUs);
     }
-    if (!fitsStore || waitUs > 0) key.overUntil = now + context.overUs;
     return waitUs;
   }
 
-  /** Lowers `#available` to the share of this side. Returns 0 if that has the cost, or else a wait. */
+  /** Applies rules 5, 4 and 3 to a request that the store would allow. Returns 0, or the wait of its denial. */
+  #applyRules(key: ActiveKey, policy: Policy, cost: number, now: number): number {
+    const shareWaitUs = this.#keepToShare(key, policy, cost);
+    if (shareWaitUs !== 0) return shareWaitUs;
+
+    if (now < key.overUntil) {
+      return thinOut(this.#context, { key, policy, cost, now }, this.#available);
+    }
+
+    if (key.unpublished + cost > this.#maxUnreported(policy)) {
+      this.#reportEarly(key);
+    }
+    return 0;
+  }
+
+  /** During a partition, lowers `#available` to the share of this side. Returns 0 if the cost fits, or else a wait. */
   #keepToShare(key: ActiveKey, policy: Policy, cost: number): number {
     const shares = advanceShares(this.#context, key.counted, policy);
     if (shares === undefined) return 0;
+
     const { intervalUs, overUs } = this.#context;
     const available = this.#available;
+    // All limits of a policy are divided by the same fraction.
     available.refill *= shares[0]!.part;
+
     let waitUs = 0;
-    for (const [index, { part, left, refill, at, until }] of shares.entries()) {
-      available.remaining = Math.min(available.remaining, left);
+    for (const [index, share] of shares.entries()) {
+      available.remaining = Math.min(available.remaining, share.left);
+
       // An unused share allows one request of any cost, as with `onStoreFailure: share`.
-      const missing = Math.min(cost, part * policy.limits[index]!.limit) - left;
-      if (missing > 0)
-        waitUs = Math.max(waitUs, Math.min((missing * intervalUs) / refill, until - at));
+      const fullShare = share.part * policy.limits[index]!.limit;
+      const missing = Math.min(cost, fullShare) - share.left;
+      if (missing > 0) {
+        const untilRefilledUs = (missing * intervalUs) / share.refill;
+        const untilWindowEndsUs = share.until - share.at;
+        waitUs = Math.max(waitUs, Math.min(untilRefilledUs, untilWindowEndsUs));
+      }
     }
+
     // The partition may heal at any moment, so the wait is never long.
     return Math.ceil(Math.min(waitUs, overUs));
   }
 
-  /** It includes the refill of one horizon, or a fast bucket would report all the time. */
+  /** Returns how many units of the key this node may spend without an early report. */
   #maxUnreported(policy: Policy): number {
     const { cluster, intervalUs, horizonUs } = this.#context;
     const { remaining, refill } = this.#available;
-    const units = remaining + (refill * horizonUs) / intervalUs;
-    const share = (UNREPORTED_PART * units) / groupOf(policy, cluster).reachable;
+
+    // Include the refill while a report travels, or a small, fast bucket would report all the time.
+    const spendable = remaining + (refill * horizonUs) / intervalUs;
+    const ownPart = (UNREPORTED_FRACTION * spendable) / groupOf(policy, cluster).reachable;
+
     // A policy with credit tolerates that many units, so a key near its limit need not report each request.
-    return Math.max(share, maxCreditOf(this.#context, policy));
+    return Math.max(ownPart, maxCreditOf(this.#context, policy));
   }
 }

@@ -1,5 +1,6 @@
-// Rule 4. Under a flood, all nodes would spend each refilled unit, run into debt together, and then all pause. So while
-// a key is over its limit, each node passes only the fraction supply ÷ demand of its requests.
+// Under a flood, all nodes would spend each refilled unit, run into debt together, and then all pause. So while a key
+// is over its limit, each node thins out its requests: it passes only the fraction supply ÷ demand of them. This is
+// rule 4 of docs/gossip-rules.md.
 //
 // Example: a bucket of 100 refills at 100/s. Node A gets 200 requests a second, and B 100. B has 22 units left, which
 // is less than A has, and 12 above the reserve. The supply for the next second is 100 + 12, and the demand 300. Both
@@ -9,17 +10,18 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { slowestRateOf } from "../../../policy/shares/credit-share.ts";
+import { type Availability, isWindow } from "../counts/availability.ts";
+import type { ActiveKey, Register } from "../counts/counted-key.ts";
 import { decodeDemand } from "../counts/demand.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
-import type { ActiveKey } from "../counts/register.ts";
-import { type Availability, isWindow } from "../counts/remote-units.ts";
 
 /**
- * The demand is only an estimate, so the nodes aim at one round's refill above empty. Otherwise the emptiest node would
- * deny most of its turns. The reserve is at most this part of a bucket, which a fast one refills within a round.
+ * The demand is only an estimate, so the nodes aim at a reserve of one round's refill above empty. Otherwise the
+ * emptiest node would miss most of its turns. The reserve is at most this fraction of a bucket.
  */
 const MAX_RESERVE = 0.1;
-/** A node with units passes at least this part of the refill, so that a peer's debt cannot stop the whole key. */
+
+/** A node with units passes at least this fraction of the refill, so that a peer's debt cannot stop the whole key. */
 const MIN_SUPPLY = 0.5;
 
 interface KeyRequest {
@@ -40,46 +42,49 @@ export function thinOut(
   const ownDemand = key.demand.latest(context.horizonUs);
   const fraction = findFraction(context, request, available, ownDemand);
   key.fraction = fraction;
-  // Evenly: 1/3 passes every third request. The start is random, or all nodes would pass theirs at the same moment.
-  key.turn = (key.turn ?? context.random.next()) + fraction;
-  if (key.turn >= 1 || fraction === 1 || now >= key.retryAt) {
-    // A retry that passes before its turn delays the next one.
+
+  // Requests pass evenly: at 1/3, every third one. The start is random, or all nodes would pass theirs at once.
+  key.turn ??= context.random.next();
+  key.turn += fraction;
+
+  const isPromisedRetry = now >= key.retryAt;
+  if (key.turn >= 1 || fraction === 1 || isPromisedRetry) {
+    // If the request passes before its turn, `turn` drops below 0, which delays the next one.
     key.turn -= 1;
     key.retryAt = Number.POSITIVE_INFINITY;
     return 0;
   }
+
   const untilTurnUs = (1_000_000 * (1 - key.turn) * cost) / (fraction * ownDemand);
   const waitUs = Math.ceil(Math.min(untilTurnUs, context.overUs));
   key.retryAt = now + waitUs;
   return waitUs;
 }
 
-/** Returns supply ÷ demand, at most 1. If only this node gets requests, its count is exact, and all may pass. */
+/** Returns supply ÷ demand, at most 1. */
 function findFraction(
   context: NodeContext,
-  { key, policy, now }: KeyRequest,
+  request: KeyRequest,
   available: Availability,
   ownDemand: number,
 ): number {
-  let { remaining } = available;
+  const { key, policy } = request;
   let peerDemand = 0;
+  let { remaining } = available;
+
+  // A register is the last report of a node about this key.
   for (const register of key.counted.registers) {
-    const { node } = register;
-    const demand = decodeDemand(
-      register.demand,
-      (node.asOf - register.updatedAt) / context.horizonUs,
-    );
-    if (demand === 0 || node.isObsolete || node.isUnreachable) continue;
-    if (!sharesCount(context, policy, node)) continue;
+    const demand = competingDemand(context, policy, register);
+    if (demand === 0) continue;
+
     peerDemand += demand;
     // Buckets can differ after a partition. Go by the emptiest, or the other nodes would take its refill for good.
-    for (const [index, limit] of policy.limits.entries()) {
-      if (isWindow(limit)) continue;
-      const reserve = Math.min(available.refill, MAX_RESERVE * limit.limit);
-      remaining = Math.min(remaining, limit.limit - register.usedAt(policy, index, now) - reserve);
-    }
+    remaining = Math.min(remaining, remainingOnPeer(register, request, available.refill));
   }
+
+  // If only this node gets requests, its count is exact, and the store can decide them all.
   if (peerDemand === 0) return 1;
+
   const refillPerUs = available.refill / context.intervalUs;
   // A fixed window has no refill, and its last units would go unused without this minimum.
   const minPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
@@ -89,4 +94,26 @@ function findFraction(
     minPerUs,
   );
   return Math.min((1_000_000 * supplyPerUs) / (ownDemand + peerDemand), 1);
+}
+
+/** Returns the units per second that a peer is asked for; 0 if it is gone, or does not share our count. */
+function competingDemand(context: NodeContext, policy: Policy, register: Register): number {
+  const { node } = register;
+  if (node.liveness.isObsolete || node.liveness.isUnreachable) return 0;
+  if (!sharesCount(context, policy, node)) return 0;
+
+  return decodeDemand(register.demand, (node.asOf - register.updatedAt) / context.horizonUs);
+}
+
+/** Returns the units that a peer's emptiest bucket has above its reserve; Infinity if the policy has no bucket. */
+function remainingOnPeer(register: Register, { policy, now }: KeyRequest, refill: number): number {
+  let remaining = Number.POSITIVE_INFINITY;
+  for (let index = 0; index < policy.limits.length; index += 1) {
+    const limit = policy.limits[index]!;
+    if (isWindow(limit)) continue;
+
+    const reserve = Math.min(refill, MAX_RESERVE * limit.limit);
+    remaining = Math.min(remaining, limit.limit - register.usedAt(policy, index, now) - reserve);
+  }
+  return remaining;
 }

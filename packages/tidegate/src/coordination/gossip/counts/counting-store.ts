@@ -1,5 +1,5 @@
-// A memory store that also counts the units that other nodes allowed, and takes over their states. All limits must be
-// plain.
+// The memory store of a gossiping node. Besides deciding requests, it counts the units that other nodes have allowed,
+// and lets a state transfer read and replace the states of its keys. It supports only token buckets and windows.
 
 import { carryOver, sameRules } from "../../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
@@ -16,20 +16,17 @@ import type { Decision } from "../../../decisions/decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";
 import { storedPolicy } from "../../../stores/rows/limit-format.ts";
-import {
-  type Availability,
-  addRemoteUnits,
-  measureAvailability,
-  type RemoteUnits,
-} from "./remote-units.ts";
+import { type Availability, measureAvailability } from "./availability.ts";
+import { addRemoteUnits, type RemoteUnits } from "./remote-units.ts";
 
 /**
- * A key with its cached slot in the store, which is usually still valid. With 20,000 keys, this saves 15 % of a round.
+ * A key with its last known slot in the store's table. The slot is usually still valid, which saves a search: 15 % of a
+ * round of gossip with 20,000 keys. The store writes both fields.
  */
 export interface KeySlot {
-  /** The store replaces it by its own copy, so that V8 can compare the two by their address. */
+  /** Replaced by the store's own copy of the string, so that V8 can compare the two by their address. */
   name: string;
-  /** Written by the store; 0 at first. */
+  /** 0 at first. */
   slot: number;
 }
 
@@ -44,40 +41,45 @@ export interface KeyCount {
 
 export type CountingStore = ReturnType<typeof countingStore>;
 
-const zeros = new Float64Array(MAX_WIDTH);
-/** Returns the state of an unused key; valid until the next call. */
-const unused = (now: number) => createState(zeros.fill(0), now);
-
 export function countingStore(options: InMemoryOptions = {}) {
   const memory = new InMemory(options);
+  memory.commands.keys.usedOf = usedOfLongestLimit;
+  return Object.assign(memory, createTransferMethods(memory), createCountingMethods(memory));
+}
+
+/** Peers get a single count for all limits. Use the one with the longest window, where an error would last longest. */
+function usedOfLongestLimit({ limits }: Policy, state: State): number {
+  const longest = limits.reduce((max, limit) => (limit.windowUs > max.windowUs ? limit : max));
+  return consumed(longest, stateOfLimit(limits, state, limits.indexOf(longest)));
+}
+
+/** The methods for checks and for the reports of peers. They run very often, so their arguments are positional. */
+function createCountingMethods(memory: InMemory) {
   const { keys } = memory;
-  // Peers get a single count for all limits. Use the limit with the longest window, where an error would last longest.
-  memory.commands.keys.usedOf = ({ limits }, key) => {
-    const longest = limits.reduce((max, limit) => (limit.windowUs > max.windowUs ? limit : max));
-    return consumed(longest, stateOfLimit(limits, key, limits.indexOf(longest)));
-  };
 
   function find(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = keys.tableOf(policy);
     const slot = table.findAt(key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
     if (slot === undefined) return undefined;
+
     key.slot = slot;
     key.name = table.keys[slot] as string;
+    // The state may have been written under other limits. If so, convert it.
     if (table.mixed) table.adopt(slot, policy.limits, now);
     return table.stateOf(slot, now);
   }
 
   function add(policy: Policy, key: KeySlot, now: number): State {
-    key.slot = keys.add(policy, key.name, unused(now)).slot;
+    key.slot = keys.add(policy, key.name, unusedState(now)).slot;
     return keys.tableOf(policy).stateOf(key.slot, now);
   }
 
   function findOrUnused(policy: Policy, key: KeySlot): State {
     const now = memory.now();
-    return find(policy, key, now) ?? unused(now);
+    return find(policy, key, now) ?? unusedState(now);
   }
 
-  return Object.assign(memory, createTransferMethods(memory), {
+  return {
     /** Returns a denial that lasts for `waitUs` microseconds, or for as long as the limits deny if that is longer. */
     deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
       const state = findOrUnused(policy, key);
@@ -85,94 +87,135 @@ export function countingStore(options: InMemoryOptions = {}) {
       const held = memory.commands.keys.heldFor({ policy, key: key.name }, wait, state.now);
       return createHinted(policy, key.name, state, { cost, wait, source: "local" }, held);
     },
-    /** Returns the current state of a key; undefined if it is unused. */
+
+    /** Returns the state of a key, advanced to the present; undefined if the key is unused. */
     stateOf(policy: Policy, key: KeySlot): State | undefined {
       const state = find(policy, key, memory.now());
-      if (state !== undefined) peek(policy.limits, state, 0);
+      if (state !== undefined) {
+        advanceAll(policy.limits, state);
+      }
       return state;
     },
+
+    /** Writes the units that a key has left to `into`. See availability.ts. */
     measureAvailability(
       policy: Policy,
       key: KeySlot,
       spanUs: number,
       into: Availability,
-      only?: number,
+      onlyIndex?: number,
     ): void {
-      measureAvailability(policy.limits, findOrUnused(policy, key), spanUs, into, only);
+      measureAvailability(policy.limits, findOrUnused(policy, key), spanUs, into, onlyIndex);
     },
-    /** @param now the store's time, to read the clock once for many calls. */
+
+    /**
+     * Charges units of other nodes, and returns how many of them exceeded the largest debt.
+     * @param now the store's time. Pass it to read the clock once for many calls.
+     */
     addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = memory.now()): number {
-      // Registers count against the store's memory too, so it may be over its bound.
+      // Gossip's own records count against the store's memory too, so it may be over its bound.
       if (keys.freeBytes < 0) keys.trim(policy, [], now);
+
       const state = find(policy, key, now) ?? add(policy, key, now);
       return addRemoteUnits(policy.limits, state, units);
     },
-  });
+  };
 }
 
-/** The methods for state transfer. They need no policy: a state keeps the limits under which it was written. */
+/** The methods for state transfer. They need only a policy's name, because a `KeyCount` carries its own limits. */
 function createTransferMethods(memory: InMemory) {
   const { keys } = memory;
-  let last = storedPolicy("", []);
-  const policyOf = (name: string, limits = last.limits) => {
-    if (name !== last.name || limits !== last.limits) last = storedPolicy(name, limits);
-    return last;
-  };
-  const locationOf = (policy: string, key: string, slot = 0) => {
+
+  // The store takes a `Policy`, so we make a stand-in. Keys arrive in runs of one policy, so the last one is reused.
+  let standIn = storedPolicy("", []);
+  function standInFor(name: string, limits = standIn.limits) {
+    if (name !== standIn.name || limits !== standIn.limits) {
+      standIn = storedPolicy(name, limits);
+    }
+    return standIn;
+  }
+
+  /** @param slot the key's last known slot, which saves a search if it is still valid. */
+  function locationOf(policy: string, key: string, slot = 0) {
     const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
-    return table?.keys[slot] === key ? { table, slot } : keys.findAnywhere(policyOf(policy), key);
-  };
+    if (table?.keys[slot] === key) return { table, slot };
+    return keys.findAnywhere(standInFor(policy), key);
+  }
+
   return {
     locationOf,
-    /**
-     * Returns the state of a key, or undefined if it is unused. Its `numbers` are not a copy.
-     *
-     * @param slot the key's last known slot, which saves a search if it is still valid.
-     */
-    countOf(policy: string, key: string, now: number, slot?: number): KeyCount | undefined {
-      const location = locationOf(policy, key, slot);
-      if (location === undefined || location.table.resetAfter(location.slot, now) <= 0)
-        return undefined;
-      const limits = location.table.limitsOf(location.slot);
-      const state = location.table.wholeOf(location.slot, now);
+
+    /** Returns the state of a key, or undefined if it is unused or has expired. Its `numbers` are not a copy. */
+    countOf(policy: string, key: string, now: number, knownSlot?: number): KeyCount | undefined {
+      const location = locationOf(policy, key, knownSlot);
+      if (location === undefined) return undefined;
+
+      const { table, slot } = location;
+      if (table.resetAfter(slot, now) <= 0) return undefined;
+
+      const limits = table.limitsOf(slot);
+      const state = table.wholeOf(slot, now);
       return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
     },
+
     /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
     setCount(policy: string, key: string, count: KeyCount, now: number): void {
-      keys.remove(policyOf(policy), key);
+      keys.remove(standInFor(policy), key);
+
       const state = stateOfCount(count, now);
-      peek(count.limits, state, 0);
-      if (longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now) return;
-      const { table, slot } = keys.add(policyOf(policy, count.limits), key, state);
-      if (table.isShared(slot)) raiseTo(count.limits, table.stateOf(slot, now), count);
+      advanceAll(count.limits, state);
+      const hasExpired =
+        longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now;
+      if (hasExpired) return;
+
+      const { table, slot } = keys.add(standInFor(policy, count.limits), key, state);
+      if (table.isShared(slot)) {
+        raiseTo(count.limits, table.stateOf(slot, now), count);
+      }
     },
   };
 }
 
+/** Returns a view of a count. Writes to it change the count. */
 export function stateOfCount({ numbers, at, metadata }: KeyCount, now: number): State {
   return { numbers, at, now, entries: undefined, index: 0, metadata };
 }
 
 /**
- * Raises each limit of a key to its value in `count`, if that is higher. Returns the difference for the first limit
- * that differs: positive if `count` was higher, negative if it was lower.
+ * Raises each limit of a key to its value in `count`, if that is higher.
+ * @returns the difference for the first limit that differs: positive if `count` was higher, negative if it was lower.
  */
 export function raiseTo(
   limits: readonly CompiledLimit[],
   keyState: State,
   count: KeyCount,
 ): number {
-  const copy = stateOfCount(count, keyState.now);
-  const other = sameRules(count.limits, limits)
-    ? copy
-    : carryOver(count.limits, copy, limits, { isPeek: true });
-  peek(limits, keyState, 0);
-  peek(limits, other, 0);
+  let other = stateOfCount(count, keyState.now);
+  if (!sameRules(count.limits, limits)) {
+    other = carryOver(count.limits, other, limits, { isPeek: true });
+  }
+  advanceAll(limits, keyState);
+  advanceAll(limits, other);
+
   const differences = mapLimits(limits, keyState, (limit, state) => {
     const { numbers, at } = stateOfLimit(limits, other, state.index);
     const difference = consumed(limit, { ...state, numbers, at }) - consumed(limit, state);
-    if (difference > 0) state.numbers.set(numbers.subarray(at, at + limit.width), state.at);
+    if (difference > 0) {
+      state.numbers.set(numbers.subarray(at, at + limit.width), state.at);
+    }
     return difference;
   });
   return differences.find((difference) => difference !== 0) ?? 0;
+}
+
+/** Brings all limits to `state.now`: buckets refill, and windows move on. A peek at no cost does just that. */
+function advanceAll(limits: readonly CompiledLimit[], state: State): void {
+  peek(limits, state, 0);
+}
+
+const zeros = new Float64Array(MAX_WIDTH);
+
+/** Returns the state of an unused key. It is valid until the next call. */
+function unusedState(now: number): State {
+  return createState(zeros.fill(0), now);
 }

@@ -1,12 +1,15 @@
-// A cut names the units of a key that a reset has cleared: the total of each register, as the resetting node had it.
-// Only the units after the cut count. Cuts merge in any order with the same result, so resets commute with each other
-// and with all other writes.
+// How a reset is replicated. Each node reports its units of a key in a register, a running total that only it writes,
+// so no other node can set it to 0. A reset publishes a cut instead: the total of each register, as the resetting node
+// had it. Only the units after the cut count. If the cut has "A: 30" and A's register grows to 35, the key has 5.
+//
+// Cuts merge in any order with the same result, so resets commute with each other and with all other writes.
 //
 // Source: M. Weidner, P. S. Almeida, "An Oblivious Observed-Reset Embeddable Replicated Counter" (PaPoC 2022), which
 // describes the semantics: a reset cancels the increments that it has observed.
 
-/** The total of a register at one of its writes. */
+/** The total of a register at one of its writes. A writer numbers all its writes with one rising version. */
 export interface Total {
+  /** Identifies the register: the version of its first write. */
   readonly id: number;
   readonly version: number;
   readonly units: number;
@@ -14,7 +17,10 @@ export interface Total {
 
 /** The cleared units of one writer. */
 export interface WriterCut {
-  /** A register that was created up to this version, and has no total here, was compacted. It is cleared in full. */
+  /**
+   * The resetting node had all writes up to this version. So if an older register has no total here, that node had
+   * already counted and removed it, and it is cleared in full.
+   */
   readonly version: number;
   readonly totals: readonly Total[];
 }
@@ -33,25 +39,33 @@ export interface Reset {
 
 /** Returns the units of a register that a cut has not cleared; below 0 if more were refunded than allowed since. */
 export function unitsAfter(cut: Cut | undefined, instance: string, total: Total): number {
-  const writer = cut?.get(instance);
-  if (writer === undefined) return total.units;
-  const cleared = writer.totals.find(({ id }) => id === total.id);
-  if (cleared === undefined) return total.id <= writer.version ? 0 : total.units;
-  return total.version <= cleared.version ? 0 : total.units - cleared.units;
+  const writerCut = cut?.get(instance);
+  if (writerCut === undefined) return total.units;
+
+  const cleared = writerCut.totals.find(({ id }) => id === total.id);
+  if (cleared === undefined) {
+    const isClearedInFull = total.id <= writerCut.version;
+    return isClearedInFull ? 0 : total.units;
+  }
+
+  const isAfterCut = total.version > cleared.version;
+  return isAfterCut ? total.units - cleared.units : 0;
 }
 
 /** Returns the cut that clears the units of both. */
 export function mergeCuts(first: Cut | undefined, second: Cut): Cut {
   if (first === undefined) return second;
+
   const merged = new Map(first);
-  for (const [instance, writer] of second) {
+  for (const [instance, writerCut] of second) {
     const other = first.get(instance);
-    merged.set(instance, other === undefined ? writer : mergeWriters(writer, other));
+    merged.set(instance, other === undefined ? writerCut : mergeWriterCuts(writerCut, other));
   }
   return merged;
 }
 
-function mergeWriters(first: WriterCut, second: WriterCut): WriterCut {
+/** For each register, the cut that clears more of its writes wins. In a tie, the first one does. */
+function mergeWriterCuts(first: WriterCut, second: WriterCut): WriterCut {
   return {
     version: Math.max(first.version, second.version),
     totals: [
@@ -62,7 +76,10 @@ function mergeWriters(first: WriterCut, second: WriterCut): WriterCut {
 }
 
 /** Returns the version up to which the writes of a register are cleared. */
-function clearedUpTo({ version, totals }: WriterCut, id: number): number {
-  const total = totals.find((total) => total.id === id);
-  return total?.version ?? (id <= version ? Number.POSITIVE_INFINITY : 0);
+function clearedUpTo(writerCut: WriterCut, id: number): number {
+  const total = writerCut.totals.find((total) => total.id === id);
+  if (total !== undefined) return total.version;
+
+  const isClearedInFull = id <= writerCut.version;
+  return isClearedInFull ? Number.POSITIVE_INFINITY : 0;
 }

@@ -1,12 +1,12 @@
-// Durations that grow with the interval. Each has a minimum, because a short interval does not shorten the pauses of a
-// process or of the network.
+// The durations of gossip. Nodes exchange counts in rounds, one in each `interval`, so these durations are multiples of
+// a round. Each has a minimum, because a short interval does not shorten the pauses of a process or of the network.
 
 interface Span {
   readonly rounds: number;
   readonly minMs: number;
 }
 
-/** Demand is averaged over this time. Counts need about as many rounds to reach a hundred nodes. */
+/** About the time that a count needs to reach a hundred nodes. The rate of a key's requests is averaged over it. */
 export const HORIZON: Span = { rounds: 4, minMs: 500 };
 
 /**
@@ -18,7 +18,7 @@ export const OVER_LIMIT: Span = { rounds: 8, minMs: 1_000 };
 /** A peer is unreachable if its counts are this old: twice the time that they need in a large cluster. */
 export const UNREACHABLE_AFTER: Span = { rounds: 8, minMs: 1_000 };
 
-/** How long a node with few keys keeps an idle register, so that a peer that restarts needs no state transfer. */
+/** How long a node with few keys keeps idle totals, so that a peer that restarts needs no full state transfer. */
 export const RETENTION: Span = { rounds: 10, minMs: 30_000 };
 
 export function spanUs({ rounds, minMs }: Span, intervalMs: number): number {

@@ -1,4 +1,4 @@
-// Decides when a node that starts has joined the cluster, and so is ready. It joins as soon as it has the counts of its
+// Decides when a starting node has joined the cluster, and so is ready. It joins as soon as it has the counts of its
 // peers. Otherwise it gives up after a time without progress: 2 s if they are absent, and 30 s if one is only slow.
 // Silence cannot tell the two apart, so the transport reports whether a process is listening.
 
@@ -17,31 +17,32 @@ export interface JoiningOptions {
   readonly hasMerged: (address: string) => boolean;
 }
 
-/** How long to wait for peers that are down. Rounds must pass too, because a frozen node has sent no requests. */
+/** The wait for peers that are down. Rounds of gossip must pass too, because a frozen node has sent no requests. */
 const ABSENT_US = 2_000_000;
 const ABSENT_ROUNDS = 10;
 
 /** The wait for a peer that listens, but sends nothing new. */
 const SLOW_US = 30_000_000;
 
-/** Longest wait for the list of members, and for a member to list this node. DNS caches last up to 30 s. */
+/** The longest wait for the list of members, and for a member to list this node. DNS caches last up to 30 s. */
 const MEMBERS_US = 60_000_000;
 
+/** The start of a time without progress. */
+interface Wait {
+  readonly since: number;
+  readonly round: number;
+}
+
 export class Joining {
-  readonly #joined = withResolvers<void>();
-  /** Resolves when the node has the existing counts, or has given up. */
-  readonly joined = this.#joined.promise;
-  /** Whether the node gave up. */
-  hasTimedOut = false;
-  /** Addresses of the peers that prolong the wait, or did so until the node gave up. */
-  slowPeers: readonly string[] = [];
   readonly #context: NodeContext;
   readonly #options: JoiningOptions;
   readonly #startedAt: number;
-  /** Addresses of the peers that have sent all their counts. */
-  readonly #complete = new Set<string>();
-  /** When the current wait began. Any progress restarts it. */
-  #wait: { readonly since: number; readonly round: number } | undefined;
+  readonly #joined = withResolvers<void>();
+  /** The addresses of the peers that have sent all their counts. */
+  readonly #completePeers = new Set<string>();
+  #wait: Wait | undefined;
+  #hasTimedOut = false;
+  #slowPeers: readonly string[] = [];
 
   constructor(context: NodeContext, options: JoiningOptions) {
     this.#context = context;
@@ -49,22 +50,45 @@ export class Joining {
     this.#startedAt = context.steady();
   }
 
-  /** Call it in each round once the transport is open. */
+  /** Resolves when the node has the existing counts, or has given up. */
+  get joined(): Promise<void> {
+    return this.#joined.promise;
+  }
+
+  /** Whether the node gave up. */
+  get hasTimedOut(): boolean {
+    return this.#hasTimedOut;
+  }
+
+  /** The addresses of the peers that prolong the wait, or did so until the node gave up. */
+  get slowPeers(): readonly string[] {
+    return this.#slowPeers;
+  }
+
+  /** Checks the timeouts. Call it in each round of gossip, once the transport is open. */
   update(now: number): void {
     const { cluster } = this.#context;
-    const { transport, replica } = this.#options;
     if (cluster.hasJoined) return;
-    const lacksMembers = transport.knowsMembers?.() === false && now - this.#startedAt < MEMBERS_US;
+
+    const awaitsMembers = this.#awaitsMembers(now);
     const { round } = cluster;
-    if (this.#wait === undefined || lacksMembers || this.#waitsToBeListed(now))
+    const { lastProgressAt } = this.#options.replica.catchUp;
+    if (this.#wait === undefined || awaitsMembers || this.#awaitsBeingListed(now)) {
+      // The timeouts do not run while this node has no way to reach its peers.
       this.#wait = { since: now, round };
-    else if (replica.lastProgressAt > this.#wait.since)
-      this.#wait = { since: replica.lastProgressAt, round };
+    } else if (lastProgressAt > this.#wait.since) {
+      this.#wait = { since: lastProgressAt, round };
+    }
+
     const waitedUs = now - this.#wait.since;
     const hasStalled = waitedUs > ABSENT_US && round - this.#wait.round >= ABSENT_ROUNDS;
-    this.slowPeers = hasStalled ? this.#findSlowPeers() : [];
-    this.hasTimedOut = hasStalled && (this.slowPeers.length === 0 || waitedUs > SLOW_US);
-    if (this.hasTimedOut || (cluster.nodes === 1 && !lacksMembers)) this.end();
+    this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
+    this.#hasTimedOut = hasStalled && (this.#slowPeers.length === 0 || waitedUs > SLOW_US);
+
+    const isOnlyNode = cluster.nodes === 1 && !awaitsMembers;
+    if (this.#hasTimedOut || isOnlyNode) {
+      this.end();
+    }
   }
 
   /**
@@ -73,36 +97,51 @@ export class Joining {
    */
   recordComplete({ address, region, hasJoined }: Header): void {
     if (this.#context.cluster.hasJoined) return;
-    this.#complete.add(address);
+    this.#completePeers.add(address);
+
     const isEnough = hasJoined && region === this.#context.region;
-    if (isEnough || this.#options.peers.addresses().every((peer) => this.#complete.has(peer)))
+    const hasAllPeers = this.#options.peers
+      .addresses()
+      .every((peer) => this.#completePeers.has(peer));
+    if (isEnough || hasAllPeers) {
       this.end();
+    }
   }
 
-  /** Ends the wait. */
+  /** Ends the wait, with or without the counts. */
   end(): void {
     this.#context.cluster.hasJoined = true;
-    this.#options.replica.start = undefined;
-    if (!this.hasTimedOut) this.slowPeers = [];
-    this.#complete.clear();
+    this.#options.replica.enterPhase("joined");
+    if (!this.#hasTimedOut) {
+      this.#slowPeers = [];
+    }
+    this.#completePeers.clear();
     this.#joined.resolve();
   }
 
+  /** Returns the peers that are running, but still owe us counts. */
   #findSlowPeers(): string[] {
     const { peers, transport, hasMerged } = this.#options;
-    const pending = peers
-      .addresses()
-      .filter((peer) => !this.#complete.has(peer) && !hasMerged(peer));
-    return pending.filter((peer) => transport.isListening?.(peer));
+    return peers.addresses().filter((peer) => {
+      const isDone = this.#completePeers.has(peer) || hasMerged(peer);
+      return !isDone && transport.isListening?.(peer);
+    });
+  }
+
+  /** Whether the transport has no list of members yet, as before the first answer of DNS. */
+  #awaitsMembers(now: number): boolean {
+    return this.#options.transport.knowsMembers?.() === false && now - this.#startedAt < MEMBERS_US;
   }
 
   /**
-   * Whether a member may have counts, but does not list this node yet. It may also belong to another cluster. So nodes
-   * that reach each other stop waiting for it, or it would keep them from starting.
+   * A member that rejects our messages may have counts, and just not list this node yet. But it may also belong to
+   * another cluster. So a node that reaches other peers stops waiting for it, or it would keep them all from starting.
    */
-  #waitsToBeListed(now: number): boolean {
+  #awaitsBeingListed(now: number): boolean {
     const { transport, peers } = this.#options;
-    const isAlone = peers.unreachable().length === peers.addresses().length;
-    return transport.isRejected?.() === true && (isAlone || now - this.#startedAt < MEMBERS_US);
+    if (transport.isRejected?.() !== true) return false;
+
+    const reachesNoPeer = peers.unreachable().length === peers.addresses().length;
+    return reachesNoPeer || now - this.#startedAt < MEMBERS_US;
   }
 }

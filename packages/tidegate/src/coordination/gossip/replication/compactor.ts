@@ -1,106 +1,187 @@
-// Compaction removes registers whose units all nodes have counted, so that an idle key takes no more memory than in a
-// memory store. A node closes its idle registers by raising its low watermark, and the others follow. A node that comes
-// later sees that writes are missing, and needs a state transfer: see state-transfer/.
+// Compaction removes registers, the running totals that nodes exchange, once all nodes have counted their units. So an
+// idle key takes no more memory than in a plain memory store.
+//
+// A node numbers its writes with a rising version. It closes its idle registers by raising its low watermark: the
+// version up to which they are gone. The peers see that watermark, and follow. A later node finds that writes
+// are missing, and needs a state transfer: see state-transfer/. A node that has ended cannot raise its watermark, so
+// each peer does that for it, and finally forgets the node.
 //
 // Source: C. Baquero, P. S. Almeida, A. Shoker, "Pure Operation-Based Replicated Data Types" (2017), causal stability.
 
 import { IDLE_HORIZONS } from "../counts/demand.ts";
 import type { NodeContext } from "../counts/node-context.ts";
-import type { NodeState } from "../counts/register.ts";
+import type { NodeState } from "../counts/node-state.ts";
 import type { Replica } from "./replica.ts";
 
-/** With more keys than this, a register is closed as soon as its demand has ended. */
+/** With more keys than this, a register is closed as soon as its demand has ended, without a retention time. */
 const FEW_KEYS = 2_000;
 
-/**
- * Compaction stops waiting for peers if the counted keys use MOST of the memory, or use a LARGE_PART of it while the
- * memory is FULL.
- */
-const MAX_SHARE = 0.7;
-const LARGE_PART = 0.25;
-const FULL = 0.9;
+/** A register stays open until its demand has ended, and for half a horizon more: two rounds or longer. */
+const MIN_IDLE_HORIZONS = IDLE_HORIZONS + 0.5;
 
-/** How long a node is remembered, in microseconds. A silent non-member is kept longer, because it may still return. */
+// Compaction stops waiting for the peers if gossip's records take this fraction of the memory. The second bound applies
+// if the memory as a whole is nearly full.
+const MAX_FILL = 0.7;
+const MAX_FILL_IF_NEARLY_FULL = 0.25;
+const NEARLY_FULL = 0.9;
+
+/** How long a node is remembered after its last counts. */
 const KEEP_ENDED_US = 600_000_000;
+/** A silent node that is no member may still return. After this time, it counts as ended. */
 const KEEP_SILENT_US = 3_600_000_000;
 
 /** The watermark of this node passes a write after one retention time. The rest is a margin for it to spread. */
 const FORGET_AFTER_RETENTIONS = 3;
 
-/** A register stays open until its demand has ended, and for half a horizon more: two rounds or longer. */
-const MIN_IDLE_HORIZONS = IDLE_HORIZONS + 0.5;
+/** Checkpoints pile up while a peer is unreachable. */
+const MAX_CHECKPOINTS = 64;
 
-/** The maximum number of pending watermarks. They pile up while a peer is unreachable. */
-const MAX_WATERMARKS = 64;
+/** A node's version, and a time by which it had arrived. It becomes the low watermark once it is old enough. */
+interface Checkpoint {
+  readonly version: number;
+  readonly at: number;
+}
 
-/** Call it in each round. `peers` are the addresses of the expected and the reachable nodes. */
-export function runCompaction(context: NodeContext, replica: Replica, peers: string[]): void {
-  const now = context.steady();
-  const { keys, cluster, horizonUs, retentionUs } = context;
-  const isForced = keys.room < 1 || keys.fill >= (keys.totalFill >= FULL ? LARGE_PART : MAX_SHARE);
-  const idleUs = isForced || keys.size > FEW_KEYS ? MIN_IDLE_HORIZONS * horizonUs : retentionUs;
-  const until = Math.min(now - idleUs, isForced ? now : cluster.stableAsOf - horizonUs);
-  // If the memory is overfull, compact the peers' registers too: a peer with more memory would not close them.
-  const isOverfull = keys.fill >= 1;
-  for (const node of replica.nodes()) {
-    const isStranger = node !== replica.own && node.isUnreachable && !peers.includes(node.address);
-    const isSilent = isStranger && (isForced || now - node.asOf > KEEP_SILENT_US);
-    // Being obsolete is not enough: if two running nodes have the same address, one of them is marked obsolete.
-    const hasEnded = (node.isObsolete && node.isUnreachable) || isSilent;
-    if (isOverfull) keys.compact(node, node.version);
-    else if (hasEnded || node === replica.own) closeIdle(context, node, until, now);
-    if (hasEnded && node.lowWatermark === node.version) forget(context, replica, node, now);
-    else node.compactedAt = undefined;
-    if (node.size > 0 && (isStranger || now - cluster.stableAsOf > retentionUs))
-      expire(context, node, hasEnded ? now : node.asOf, isStranger ? now : node.asOf);
+export class Compactor {
+  readonly #context: NodeContext;
+  readonly #replica: Replica;
+  /** The oldest first. */
+  readonly #checkpoints = new WeakMap<NodeState, Checkpoint[]>();
+  /** When each retired node was first found so. */
+  readonly #retiredAt = new WeakMap<NodeState, number>();
+
+  constructor(context: NodeContext, replica: Replica) {
+    this.#context = context;
+    this.#replica = replica;
   }
-}
 
-/** Closes the registers of a node that were last written before `until`. */
-function closeIdle({ keys }: NodeContext, node: NodeState, until: number, now: number): void {
-  const watermarks = node.nextWatermarks;
-  const due = watermarks.splice(0, watermarks.findLastIndex(({ at }) => at <= until) + 1).at(-1);
-  if (due !== undefined) keys.compact(node, due.version);
-  if (node.version <= (watermarks.at(-1)?.version ?? node.lowWatermark)) return;
-  // If the list is full, overwrite its last entry.
-  watermarks[Math.min(watermarks.length, MAX_WATERMARKS - 1)] = {
-    version: node.version,
-    at: now,
-  };
-}
+  /**
+   * Call it in each round of gossip.
+   * @param peerAddresses the members of the cluster, and the other nodes that are reachable.
+   */
+  run(peerAddresses: readonly string[]): void {
+    const { keys, cluster, retentionUs, steady } = this.#context;
+    const { own } = this.#replica;
+    const now = steady();
+    const isShortOfMemory = this.#isShortOfMemory();
+    const closeUntil = isShortOfMemory ? now - this.#minIdleUs : this.#findSafeCloseTime(now);
+    const isOverfull = keys.fill >= 1;
+    const isStalled = now - cluster.stableAsOf > retentionUs;
 
-/**
- * While a peer is unreachable, only a lack of memory forces compaction. But that peer will not need the registers
- * whose units have expired.
- * @param asOf the registers have no later writes up to this time.
- * @param unusedAsOf the same for the registers of policies that this node does not have.
- */
-function expire(context: NodeContext, node: NodeState, asOf: number, unusedAsOf: number): void {
-  const { keys, cluster, intervalUs, retentionUs, basePolicyOf } = context;
-  const rounds = Math.ceil(retentionUs / intervalUs);
-  const step = Math.ceil((node.version - node.lowWatermark) / rounds);
-  const after = node.lowWatermark + step * (cluster.round % rounds);
-  node.removeBetween(after, after + step, (register) => {
-    const until =
-      basePolicyOf(register.key.policyName) === undefined ? Math.max(asOf, unusedAsOf) : asOf;
-    return register.expiresAt(retentionUs) + retentionUs < until && keys.remove(register);
-  });
-}
+    for (const node of this.#replica.nodes()) {
+      const { isUnreachable, isObsolete } = node.liveness;
+      const isStranger = node !== own && isUnreachable && !peerAddresses.includes(node.address);
+      const isGivenUp = isStranger && (isShortOfMemory || now - node.asOf > KEEP_SILENT_US);
+      // Being obsolete is not enough: if two running nodes have the same address, one of them is marked obsolete.
+      const hasEnded = (isObsolete && isUnreachable) || isGivenUp;
 
-/** Forgets a dead node once our own watermark tells newcomers that they need a state transfer. */
-function forget(context: NodeContext, replica: Replica, node: NodeState, now: number): void {
-  const { cluster, retentionUs } = context;
-  if (node.compactedAt === undefined) {
-    node.compactedAt = now;
-    if (!node.isForgotten) replica.own.version += 1;
+      if (isOverfull) {
+        // Compact even the registers of running peers: a peer with more memory would not close them.
+        keys.compact(node, node.version);
+      } else if (hasEnded || node === own) {
+        this.#closeIdle(node, closeUntil, now);
+      }
+
+      if (hasEnded && node.lowWatermark === node.version) {
+        this.#retire(node, now);
+      } else {
+        this.#retiredAt.delete(node);
+      }
+
+      if (node.log.size > 0 && (isStranger || isStalled)) {
+        const asOf = hasEnded ? now : node.asOf;
+        const unknownPolicyAsOf = Math.max(asOf, isStranger ? now : node.asOf);
+        this.#removeExpired(node, { asOf, unknownPolicyAsOf });
+      }
+    }
   }
-  if (
-    cluster.stableAsOf - node.compactedAt < FORGET_AFTER_RETENTIONS * retentionUs ||
-    now - node.asOf < KEEP_ENDED_US
-  )
-    return;
-  // Add a margin, because each peer records a slightly different time for the end of the node.
-  if (!node.isForgotten)
-    replica.forgottenAsOf = Math.max(replica.forgottenAsOf, node.asOf + KEEP_ENDED_US / 2);
-  replica.remove(node);
+
+  /** Whether a node has ended, and all its registers are compacted. */
+  isRetired(node: NodeState): boolean {
+    return this.#retiredAt.has(node);
+  }
+
+  #isShortOfMemory(): boolean {
+    const { room, fill, totalFill } = this.#context.keys;
+    const maxFill = totalFill >= NEARLY_FULL ? MAX_FILL_IF_NEARLY_FULL : MAX_FILL;
+    return room < 1 || fill >= maxFill;
+  }
+
+  get #minIdleUs(): number {
+    return MIN_IDLE_HORIZONS * this.#context.horizonUs;
+  }
+
+  /** Returns the time up to which writes are old enough to close, and have reached all peers. */
+  #findSafeCloseTime(now: number): number {
+    const { keys, cluster, horizonUs, retentionUs } = this.#context;
+    const idleUs = keys.size > FEW_KEYS ? this.#minIdleUs : retentionUs;
+    return Math.min(now - idleUs, cluster.stableAsOf - horizonUs);
+  }
+
+  /** Closes the registers of a node that were last written by `until`, and records a checkpoint for later rounds. */
+  #closeIdle(node: NodeState, until: number, now: number): void {
+    const checkpoints = this.#checkpoints.get(node) ?? [];
+    this.#checkpoints.set(node, checkpoints);
+
+    const dueCount = checkpoints.findLastIndex(({ at }) => at <= until) + 1;
+    const latestDue = checkpoints.splice(0, dueCount).at(-1);
+    if (latestDue !== undefined) {
+      this.#context.keys.compact(node, latestDue.version);
+    }
+
+    const hasNewWrites = node.version > (checkpoints.at(-1)?.version ?? node.lowWatermark);
+    if (hasNewWrites) {
+      if (checkpoints.length === MAX_CHECKPOINTS) checkpoints.pop();
+      checkpoints.push({ version: node.version, at: now });
+    }
+  }
+
+  /**
+   * Forgets an ended node in two steps. First we use up a version of our own. Once our watermark has passed that
+   * version, newcomers find a gap and copy a whole store, which includes the node's units. Only then is it removed.
+   */
+  #retire(node: NodeState, now: number): void {
+    const { cluster, retentionUs } = this.#context;
+    const replica = this.#replica;
+
+    let retiredAt = this.#retiredAt.get(node);
+    if (retiredAt === undefined) {
+      retiredAt = now;
+      this.#retiredAt.set(node, now);
+      if (!node.isForgotten) replica.own.bumpVersion();
+    }
+
+    const isStillSpreading = cluster.stableAsOf - retiredAt < FORGET_AFTER_RETENTIONS * retentionUs;
+    const hasEndedLately = now - node.asOf < KEEP_ENDED_US;
+    if (isStillSpreading || hasEndedLately) return;
+
+    if (!node.isForgotten) {
+      // Add a margin, because each peer records a slightly different time for the end of the node.
+      replica.raiseForgottenAsOf(node.asOf + KEEP_ENDED_US / 2);
+    }
+    replica.remove(node);
+  }
+
+  /**
+   * While a peer is unreachable, watermarks stand still. But that peer will not need the registers whose units have
+   * expired, so they are removed one by one. Each round checks one slice of the versions.
+   * @param times the node's registers have no later writes up to `asOf`. Those of a policy that this node does not have
+   * are judged by `unknownPolicyAsOf`.
+   */
+  #removeExpired(node: NodeState, times: { asOf: number; unknownPolicyAsOf: number }): void {
+    const { keys, cluster, intervalUs, retentionUs, basePolicyOf } = this.#context;
+    const sliceCount = Math.ceil(retentionUs / intervalUs);
+    const sliceSize = Math.ceil((node.version - node.lowWatermark) / sliceCount);
+    const sliceStart = node.lowWatermark + sliceSize * (cluster.round % sliceCount);
+
+    node.log.removeBetween(sliceStart, sliceStart + sliceSize, (register) => {
+      const hasPolicy = basePolicyOf(register.key.policyName) !== undefined;
+      const asOf = hasPolicy ? times.asOf : times.unknownPolicyAsOf;
+      const hasExpired = register.expiresAt(retentionUs) + retentionUs < asOf;
+      if (hasExpired) {
+        keys.detach(register);
+      }
+      return hasExpired;
+    });
+  }
 }

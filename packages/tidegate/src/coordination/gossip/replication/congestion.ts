@@ -1,4 +1,4 @@
-// Holds back requests to a peer whose answers are queueing up, on the network or in a busy process.
+// Holds back gossip requests to a peer whose answers are queueing up, on the network or in a busy process.
 //
 // An answer contains all counts that were missing when its request was sent. If answers take ten rounds and each round
 // sends a request, every count arrives ten times, and that load keeps the answers slow long after a stall has ended.
@@ -49,7 +49,10 @@ export class Congestion {
 
     // Messages round their timestamps down to a microsecond.
     const requestedAt = now - answer.roundTripUs;
-    if (requestedAt + 1 >= link.lastRequestAt) link.isWaiting = false;
+    const answersLastRequest = requestedAt + 1 >= link.lastRequestAt;
+    if (answersLastRequest) {
+      link.isWaiting = false;
+    }
     link.shortestRoundTripUs = Math.min(link.shortestRoundTripUs, answer.roundTripUs);
 
     // Small answers cost little, and on a lossy network their repetition keeps the counts fresh.

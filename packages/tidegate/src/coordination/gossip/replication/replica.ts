@@ -1,38 +1,41 @@
-// This node's copy of the counts of all nodes. It merges messages in any order and any number of times, and writes the
-// registers that a peer lacks. Each register has a single writer, so a merge keeps the later version. That is
-// idempotent and commutative, which makes the replica a state-based CRDT.
+// This node's copy of the registers of all nodes. A register is one node's running total for one key. It has a single
+// writer, so a merge keeps the later version. That is idempotent and commutative, which makes the replica a state-based
+// CRDT: it can merge messages in any order, and any number of times.
+//
+// A message has a digest, which is the sender's version of each node, and deltas: for some nodes, the writes that the
+// receiver lacks. Old writes are compacted: each node's registers are removed up to a version, its low watermark.
 
+import type { Register } from "../counts/counted-key.ts";
 import type { CountedKeys } from "../counts/counted-keys.ts";
 import type { Cut, Total } from "../counts/cut.ts";
-import { NodeState, type Register } from "../counts/register.ts";
-import {
-  type Delta,
-  MAX_AGE_MS,
-  MAX_VERSION,
-  type Message,
-  type MessageWriter,
-  type ReceivedRegister,
-} from "../wire/message.ts";
+import { NodeState } from "../counts/node-state.ts";
+import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
+import type { Delta, DigestEntry, Message, ReceivedRegister } from "../wire/message.ts";
+import type { MessageWriter } from "../wire/message-writer.ts";
 import type { PageHead } from "../wire/state-page.ts";
+import { CatchUp } from "./catch-up.ts";
 
-/** The maximum number of tracked nodes, including their earlier runs. It also limits `unknownPolicies`. */
-const MAX_NAMES = 2_048;
+/** The maximum number of tracked nodes, including their earlier runs. */
+const MAX_NODES = 2_048;
 
 /** The time of an event that has not happened. It is earlier than all others. */
-const NEVER = Number.NEGATIVE_INFINITY;
+export const NEVER = Number.NEGATIVE_INFINITY;
 
-/** State of a register before an update. */
+/** A node starts "empty", may read saved files ("loading", then "loaded"), and finally has "joined" the cluster. */
+export type StartPhase = "empty" | "loading" | "loaded" | "joined";
+
+/** A register before an update. */
 export interface PreviousCount extends Total {
-  /** The cut of its key. */
+  /** The units that resets of its key had cleared. */
   readonly cleared?: Cut | undefined;
-  /** Whether the register is new here, and this node is about to copy the state of its key. */
+  /** Whether the register is new here, and this node is about to copy the state of its key from a peer. */
   readonly isInitial: boolean;
 }
 
-/** Called after each update. Returns false if this node does not have the policy of the register. */
+/** Charges an update of a register to the store. Returns false if this node does not have its policy. */
 export type OnUpdate = (register: Register, previous: PreviousCount) => unknown;
 
-/** The parts of a message that its answer depends on. */
+/** The parts of a merged message that its answer depends on. */
 export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
   /** Whether it answers a message of this node. Counts in other messages are ignored: they may be a replay. */
   readonly isAnswer: boolean;
@@ -44,30 +47,44 @@ export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "pa
   readonly isComplete: boolean;
 }
 
-/** The registers of all nodes. */
+/** Selects the writes that a peer needs. */
+export interface DeltaFilter {
+  readonly needsNode: (node: NodeState) => boolean;
+  readonly needsRegister: (register: Register) => boolean;
+}
+
+const EVERYTHING: DeltaFilter = { needsNode: () => true, needsRegister: () => true };
+
+/** The writes of a node after the version `from`, up to the version `to`. */
+export interface WrittenDelta {
+  readonly node: NodeState;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The circumstances of a message. Times are by the steady clock. */
+interface Arrival {
+  readonly now: number;
+  /** When this node wrote the message that this one answers. The ages in a message are counted from then. */
+  readonly askedAt: number;
+  readonly senderHasJoined: boolean;
+}
+
+/** Returns the version of each instance in a digest. */
+export function versionsOf(digest: readonly DigestEntry[]): Map<string, number> {
+  return new Map(digest.map(({ instance, version }) => [instance, version]));
+}
+
 export class Replica {
   readonly own: NodeState;
-  /**
-   * How this node started; undefined once it has joined. While it is "loading", registers are not charged to the store,
-   * because the saved states include their units.
-   */
-  start: "empty" | "loading" | "loaded" | undefined;
-  /** Whether the store is missing writes that were compacted before they arrived. A state transfer clears this flag. */
-  lacksCounts = false;
-  /** Policies whose units the store lacks, because this node did not have them. */
-  readonly unknownPolicies = new Set<string>();
-  /** How often writes were found missing. */
-  gaps = 0;
-  /** When a message last had no room for all counts. A state transfer in progress counts as such a message. */
-  lastTruncatedAt = NEVER;
-  /** When this node last came closer to having all counts. A joining node stops waiting if this gets too old. */
-  lastProgressAt = NEVER;
-  /** Nodes that ended before this time may have been removed here. The store includes their counts. */
-  forgottenAsOf = NEVER;
+  readonly catchUp = new CatchUp();
+  /** By instance, which is the id of one run of a node. */
   readonly #nodes = new Map<string, NodeState>();
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
-  /** Index of the first node in the next message. It moves on, so that each node finds room in some message. */
+  #phase: StartPhase = "joined";
+  #forgottenAsOf = NEVER;
+  /** Selects the first node of the next message. It moves on, so that each node finds room in some message. */
   #cursor = 0;
 
   constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
@@ -77,9 +94,67 @@ export class Replica {
     this.#nodes.set(ownNode.instance, ownNode);
   }
 
-  /** Whether the store includes all writes up to the versions here. */
-  get hasAllCounts(): boolean {
-    return !this.lacksCounts && this.unknownPolicies.size === 0;
+  /**
+   * Merges a message.
+   * @param askedAt when this node wrote the message that this one answers; NEVER if it wrote none.
+   */
+  receive(message: Message, now: number, askedAt: number): ReceivedMessage {
+    const { header, digest, deltas, isTruncated, page } = message;
+    const isAnswer = askedAt !== NEVER;
+    let isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+
+    if (isAnswer) {
+      const arrival = { now, askedAt, senderHasJoined: header.hasJoined };
+      let hasNewWrites = false;
+      for (const delta of deltas) {
+        const hasAdvanced = this.#mergeDelta(delta, arrival);
+        hasNewWrites ||= hasAdvanced;
+        isComplete &&= this.versionOf(delta.instance) >= delta.to;
+      }
+
+      if (!isComplete) this.catchUp.recordTruncation(now);
+      if (!isComplete && hasNewWrites) this.catchUp.recordProgress(now);
+    }
+
+    for (const entry of digest) {
+      this.#mergeDigestEntry(entry, askedAt);
+    }
+
+    const versions = versionsOf(digest);
+    return { header, digest, page, isAnswer, roundTripUs: now - askedAt, versions, isComplete };
+  }
+
+  /**
+   * Writes the registers that a peer lacks, as far as they fit, and ends the message's list of deltas.
+   * @param peerVersions the peer's version of each instance.
+   */
+  writeDeltas(
+    writer: MessageWriter,
+    peerVersions: ReadonlyMap<string, number>,
+    { needsNode, needsRegister } = EVERYTHING,
+  ): { isComplete: boolean; deltas: WrittenDelta[] } {
+    const peerVersionOf = ({ instance }: NodeState) => peerVersions.get(instance) ?? 0;
+    const due = [...this.#nodes.values()].filter((node) => {
+      return node.version > peerVersionOf(node) && !node.isForgotten && needsNode(node);
+    });
+
+    const deltas: WrittenDelta[] = [];
+    while (deltas.length < due.length && !writer.isFull) {
+      const node = due[(this.#cursor + deltas.length) % due.length]!;
+      const from = peerVersionOf(node);
+      const to = writer.delta(node, from, needsRegister);
+      deltas.push({ node, from, to });
+    }
+
+    const isTruncated = deltas.length < due.length;
+    writer.end({ isTruncated });
+
+    const isComplete = !isTruncated && deltas.every(({ node, to }) => to === node.version);
+    if (!isComplete) {
+      // The last delta may have been cut short, so the next message begins with it, unless it was the only one.
+      this.#cursor += Math.max(deltas.length - 1, 1);
+    }
+    return { isComplete, deltas };
   }
 
   /** All nodes, including this one. */
@@ -87,204 +162,252 @@ export class Replica {
     return this.#nodes.values();
   }
 
-  find(instance: string): NodeState | undefined {
-    return this.#nodes.get(instance);
-  }
-
   /** Returns the nodes that a digest lists. */
   listed(): NodeState[] {
     return [...this.#nodes.values()].filter(({ version }) => version > 0);
   }
 
-  /** Removes a node and its registers. */
+  find(instance: string): NodeState | undefined {
+    return this.#nodes.get(instance);
+  }
+
+  /** Returns our version of an instance; 0 if it is unknown. */
+  versionOf(instance: string): number {
+    return this.#nodes.get(instance)?.version ?? 0;
+  }
+
+  /** Removes a node and its registers. Their units stay in the store. */
   remove(node: NodeState): void {
     this.#keys.compact(node, Number.POSITIVE_INFINITY);
     this.#nodes.delete(node.instance);
   }
 
-  /**
-   * Merges a message.
-   * @param writtenAt when this node wrote the message that this one answers; NEVER if it wrote none.
-   */
-  receive(message: Message, now: number, writtenAt: number): ReceivedMessage {
-    const { header, digest, deltas, isTruncated, page } = message;
-    const isAnswer = writtenAt !== NEVER;
-    let isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
-    let isNews = false;
-    for (const delta of isAnswer ? deltas : []) {
-      isNews = this.#mergeDelta(delta, now, writtenAt, header.hasJoined) || isNews;
-      isComplete &&= (this.#nodes.get(delta.instance)?.version ?? 0) >= delta.to;
+  enterPhase(phase: StartPhase): void {
+    this.#phase = phase;
+  }
+
+  /** This node always has all its own writes. Call this before a message reports their age. */
+  markOwnCurrent(now: number): void {
+    this.own.asOf = now;
+  }
+
+  /** Records that this node has the counts of all peers up to a time. */
+  raiseOwnKnownAsOf(time: number): void {
+    this.own.knownAsOf = Math.max(this.own.knownAsOf, time);
+  }
+
+  /** Announces that this node stops. */
+  markOwnLeft(): void {
+    this.own.hasLeft = true;
+    this.own.bumpVersion();
+  }
+
+  /** Nodes that ended before this time may have been removed here, although the store includes their units. */
+  get forgottenAsOf(): number {
+    return this.#forgottenAsOf;
+  }
+
+  raiseForgottenAsOf(time: number): void {
+    this.#forgottenAsOf = Math.max(this.#forgottenAsOf, time);
+  }
+
+  /** Call it with each copied page of a store. Its states include the nodes that its writer has removed. */
+  adoptForgotten({ forgottenAgeMs }: PageHead, writtenAt: number): void {
+    if (forgottenAgeMs < MAX_AGE_MS) {
+      this.raiseForgottenAsOf(writtenAt - 1_000 * forgottenAgeMs);
     }
-    if (isNews && !isComplete) this.lastProgressAt = now;
-    if (isAnswer && !isComplete) this.lastTruncatedAt = now;
-    // A copy that is as complete as the sender's is also as recent.
-    for (const { instance, version, lowWatermark, ageUs, knownAgeUs } of digest) {
-      const node = this.#nodes.get(instance);
-      if (node === this.own) this.#correctOwn(version, lowWatermark);
-      if (node === undefined || node === this.own || node.version < version) continue;
-      node.asOf = Math.max(node.asOf, writtenAt - ageUs);
-      node.knownAsOf = Math.max(node.knownAsOf, writtenAt - knownAgeUs);
-      if (node.version >= node.consistentFrom) this.#keys.compact(node, lowWatermark);
+  }
+
+  #mergeDigestEntry(entry: DigestEntry, askedAt: number): void {
+    const node = this.#nodes.get(entry.instance);
+    if (node === this.own) {
+      this.#correctOwn(entry);
+      return;
     }
-    const versions = new Map(digest.map(({ instance, version }) => [instance, version]));
-    return { header, digest, page, isAnswer, roundTripUs: now - writtenAt, versions, isComplete };
+    if (node === undefined || node.version < entry.version) return;
+
+    // Our copy is as complete as the sender's, so it is also as recent.
+    node.asOf = Math.max(node.asOf, askedAt - entry.ageUs);
+    node.knownAsOf = Math.max(node.knownAsOf, askedAt - entry.knownAgeUs);
+    if (node.version >= node.consistentFrom) {
+      this.#keys.compact(node, entry.lowWatermark);
+    }
   }
 
   /**
-   * Closes all registers of this node if a peer is ahead of it: the peer has closed them, the process was restored to
-   * an earlier state, or the message is forged. The peers then copy the store of this node.
+   * A peer can be ahead of this node's own writes: it has compacted them, this process was restored to an earlier
+   * state, or a message was forged. We then jump past its version, and compact all our registers. The peers find a gap,
+   * and copy the store of this node.
    */
-  #correctOwn(version: number, lowWatermark: number): void {
+  #correctOwn({ version, lowWatermark }: DigestEntry): void {
     const { own } = this;
-    if ((version <= own.version && lowWatermark <= own.lowWatermark) || version > MAX_VERSION)
-      return;
+    const isPeerAhead = version > own.version || lowWatermark > own.lowWatermark;
+    if (!isPeerAhead || version > MAX_VERSION) return;
+
     own.version = Math.max(version, own.version) + 1;
     this.#keys.compact(own, own.version);
   }
 
-  /**
-   * Writes the registers that a peer lacks, and returns whether all of them fitted.
-   * @param versions the peer's version of each instance.
-   * @param isNeeded whether the peer needs a node, or one register of it.
-   * @param reached receives the version up to which each node was written.
-   */
-  writeDeltas(
-    writer: MessageWriter,
-    versions: ReadonlyMap<string, number>,
-    isNeeded: (node: NodeState, register?: Register) => boolean,
-    reached?: Map<string, number>,
-  ): boolean {
-    const nodes = [...this.#nodes.values()].filter((node) => {
-      return (
-        node.version > (versions.get(node.instance) ?? 0) && !node.isForgotten && isNeeded(node)
-      );
-    });
-    let isComplete = true;
-    let written = 0;
-    for (; written < nodes.length && !writer.isFull; written += 1) {
-      const node = nodes[(this.#cursor + written) % nodes.length]!;
-      const from = versions.get(node.instance) ?? 0;
-      const to = writer.delta(node, from, (register) => isNeeded(node, register));
-      reached?.set(node.instance, to);
-      isComplete &&= to === node.version;
-    }
-    writer.end(written < nodes.length);
-    isComplete &&= written === nodes.length;
-    if (!isComplete) this.#cursor += Math.max(written - 1, 1);
-    return isComplete;
-  }
-
-  /**
-   * Returns whether the delta had new writes.
-   * @param writtenAt when this node wrote the message that the delta answers.
-   */
-  #mergeDelta(delta: Delta, now: number, writtenAt: number, hasJoined: boolean): boolean {
-    const asOf = delta.ageUs < 1_000 * MAX_AGE_MS ? writtenAt - delta.ageUs : undefined;
-    const node = this.#nodeOf(delta, asOf);
+  /** Returns whether our version of the delta's node has advanced. */
+  #mergeDelta(delta: Delta, arrival: Arrival): boolean {
+    const hasAge = delta.ageUs < 1_000 * MAX_AGE_MS;
+    const asOf = hasAge ? arrival.askedAt - delta.ageUs : undefined;
+    const node = this.#admitNode(delta, asOf);
     if (node === undefined) return false;
-    const before = node.version;
+
+    const versionBefore = node.version;
     if (node.isForgotten) {
-      node.version = Math.max(before, delta.to);
-      this.#keys.compact(node, node.version);
-      node.isForgotten = asOf === undefined || asOf <= this.forgottenAsOf;
-      if (!node.isForgotten) this.recordGap();
+      this.#skipForgottenWrites(node, delta, asOf);
     }
-    // An empty node that joins a running cluster needs a state transfer, because totals do not show the refill.
-    const isOld = this.start === "empty" && hasJoined && before === 0 && delta.registers.length > 0;
-    if (isOld || delta.loggedAfter > node.version) this.recordGap();
-    if (delta.to > before) {
+
+    // An empty node that joins a running cluster needs a state transfer even if nothing is compacted, because a total
+    // does not show how far a bucket has refilled since.
+    const isJoiningEmpty = this.#phase === "empty" && arrival.senderHasJoined;
+    const hasOldTotals = isJoiningEmpty && versionBefore === 0 && delta.registers.length > 0;
+    const lacksCompactedWrites = delta.loggedAfter > node.version;
+    if (hasOldTotals || lacksCompactedWrites) {
+      this.catchUp.recordGap();
+    }
+
+    const isNewer = delta.to > versionBefore;
+    if (isNewer) {
       node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
       node.consistentFrom = Math.max(node.consistentFrom, delta.consistentFrom);
     }
+
     for (const received of delta.registers) {
       if (received.version <= node.version) continue;
-      // The memory is full, so stop here: the next round makes room, and the sender repeats the rest. A file is read
-      // only once, so loading must go on.
-      if (received.names !== undefined && this.#keys.fill >= 1 && this.start !== "loading")
-        return node.version > before;
-      this.#merge(node, received, now);
+      // The next round makes room, and the sender then repeats the rest.
+      if (!this.#hasRoomFor(received)) return node.version > versionBefore;
+      this.#mergeRegister(node, received, arrival.now);
     }
-    // A node that still writes has not left, even if a forged message claimed so.
-    if (delta.to > before && !delta.hasLeft) node.hasLeft = false;
+
     node.version = Math.max(node.version, delta.to);
-    if (delta.isComplete) node.asOf = Math.max(node.asOf, writtenAt - delta.ageUs);
-    return node.version > before;
+    if (isNewer && !delta.hasLeft) {
+      // A node that still writes has not left, even if a forged message claimed so.
+      node.hasLeft = false;
+    }
+    if (delta.isComplete) {
+      node.asOf = Math.max(node.asOf, arrival.askedAt - delta.ageUs);
+    }
+    return node.version > versionBefore;
   }
 
-  /** Call it with each page that is applied. Its states include the nodes that its writer has removed. */
-  adoptForgotten({ forgottenAgeMs }: PageHead, writtenAt: number): void {
-    if (forgottenAgeMs >= MAX_AGE_MS) return;
-    this.forgottenAsOf = Math.max(this.forgottenAsOf, writtenAt - 1_000 * forgottenAgeMs);
+  /**
+   * Finds or adds the node of a delta, and records its departure. Returns undefined if the delta must be ignored:
+   * it is about this node, or it starts after writes that we lack.
+   */
+  #admitNode(delta: Delta, asOf: number | undefined): NodeState | undefined {
+    if (delta.instance === this.own.instance) return undefined;
+
+    const known = this.#nodes.get(delta.instance);
+    if (known !== undefined && delta.hasLeft) {
+      known.hasLeft = true;
+    }
+
+    if (delta.from > (known?.version ?? 0)) return undefined;
+    return known ?? this.#addNode(delta, asOf);
   }
 
-  recordGap(): void {
-    this.gaps += 1;
-    this.lacksCounts = true;
-  }
+  #addNode({ instance, address, region, hasLeft }: Delta, asOf: number | undefined): NodeState {
+    if (this.#nodes.size >= MAX_NODES) {
+      this.remove(this.#findLeastUseful());
+    }
 
-  /** Finds or adds the node of a delta. Undefined if it is this node, or if writes before the delta are missing. */
-  #nodeOf(
-    { instance, address, region, hasLeft, from }: Delta,
-    asOf: number | undefined,
-  ): NodeState | undefined {
-    if (instance === this.own.instance) return undefined;
-    const known = this.#nodes.get(instance);
-    if (hasLeft && known !== undefined) known.hasLeft = true;
-    if (from > (known?.version ?? 0)) return undefined;
-    if (known !== undefined) return known;
-    if (this.#nodes.size >= MAX_NAMES) this.remove(this.#leastUseful());
-    const isForgotten = asOf !== undefined && asOf <= this.forgottenAsOf;
-    const node = Object.assign(new NodeState(instance), { address, region, hasLeft, isForgotten });
-    const earlier = this.listed().find((other) => other.address === address);
-    if (earlier !== undefined && earlier.asOf < (asOf ?? NEVER)) node.startedAfter = earlier.asOf;
+    const node = new NodeState(instance, { address, region });
+    node.hasLeft = hasLeft;
+    node.isForgotten = asOf !== undefined && asOf <= this.#forgottenAsOf;
+
+    const earlierRun = this.listed().find((other) => other.address === address);
+    if (earlierRun !== undefined && earlierRun.asOf < (asOf ?? NEVER)) {
+      node.startedAfter = earlierRun.asOf;
+    }
+
     this.#nodes.set(instance, node);
     return node;
   }
 
-  #merge(node: NodeState, received: ReceivedRegister, now: number): void {
-    const { id, names, version, levels, windows } = received;
+  /** Returns an obsolete node if there is one, and among equals the one with the oldest counts. */
+  #findLeastUseful(): NodeState {
+    const others = [...this.#nodes.values()].filter((node) => node !== this.own);
+    return others.reduce((worst, node) => {
+      const { isObsolete } = node.liveness;
+      if (isObsolete !== worst.liveness.isObsolete) return isObsolete ? node : worst;
+      return node.asOf < worst.asOf ? node : worst;
+    });
+  }
+
+  /** The store already includes the units of a forgotten node, so we take its version without its registers. */
+  #skipForgottenWrites(node: NodeState, delta: Delta, asOf: number | undefined): void {
+    node.version = Math.max(node.version, delta.to);
+    this.#keys.compact(node, node.version);
+
+    // If the node turns out to have run since, we may have skipped new units.
+    const hasRunSince = asOf !== undefined && asOf > this.#forgottenAsOf;
+    if (hasRunSince) {
+      node.isForgotten = false;
+      this.catchUp.recordGap();
+    }
+  }
+
+  /** Only a new register needs memory. A file is read only once, so loading goes on even if the memory is full. */
+  #hasRoomFor(received: ReceivedRegister): boolean {
+    const isNew = received.names !== undefined;
+    const isFull = this.#keys.fill >= 1;
+    return !isNew || !isFull || this.#phase === "loading";
+  }
+
+  #mergeRegister(node: NodeState, received: ReceivedRegister, now: number): void {
+    const { id, names, version, levels } = received;
     const keys = this.#keys;
     const register =
       names === undefined
-        ? node.findRegister(id)
+        ? node.log.find(id)
         : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
-    // This node has closed the register. Its writer will see the low watermark, and close it too.
+    // We have compacted the register. Its writer will see our low watermark, and close it too.
     if (register === undefined) return;
-    const { units, version: versionBefore } = register;
-    const { cleared } = register.key;
+
+    const previous: PreviousCount = {
+      id,
+      version: register.version,
+      units: register.units,
+      cleared: register.key.cleared,
+      isInitial: names !== undefined && this.catchUp.lacksCounts,
+    };
     node.recordWrite(register, version);
-    if (version <= versionBefore) return;
-    register.version = names?.version ?? version;
+    // The first entry of a register carries its latest values, so we may have these already.
+    if (version <= previous.version) return;
+
+    this.#copyValues(register, received, now);
+    // The saved states include the units of the saved registers, so loading charges nothing.
+    if (this.#phase === "loading") return;
+
+    const isCharged = this.#onUpdate(register, previous);
+    if (isCharged === false) {
+      this.catchUp.recordUnknownPolicy(register.key.policyName);
+    }
+  }
+
+  #copyValues(register: Register, received: ReceivedRegister, now: number): void {
+    const { names, levels, reset } = received;
+    register.version = names?.version ?? received.version;
     register.life = names?.life ?? register.life;
     register.ids = names?.ids ?? register.ids;
     register.updatedAt = now - received.ageUs;
     register.units = received.units;
     register.demand = received.demand;
-    if (received.reset !== undefined) keys.setReset(register, received.reset);
-    const limits = Math.min(levels.length, register.limits);
-    for (let index = 0; index < limits; index += 1) register.setLevel(index, levels[index]!);
-    keys.setWindows(
-      register,
-      windows.map(({ ageUs, present, before }) => ({ startedAt: now - ageUs, present, before })),
-    );
-    if (this.start === "loading") return;
-    const previous = {
-      id,
-      version: versionBefore,
-      units,
-      cleared,
-      isInitial: names !== undefined && this.lacksCounts,
-    };
-    if (this.#onUpdate(register, previous) === false && this.unknownPolicies.size < MAX_NAMES)
-      this.unknownPolicies.add(register.key.policyName);
-  }
+    if (reset !== undefined) {
+      this.#keys.setReset(register, reset);
+    }
 
-  /** Returns the node to remove if there are too many: an obsolete one, or else the one with the oldest counts. */
-  #leastUseful(): NodeState {
-    const others = [...this.#nodes.values()].filter((node) => node !== this.own);
-    return others.reduce((min, node) => {
-      if (node.isObsolete !== min.isObsolete) return node.isObsolete ? node : min;
-      return node.asOf < min.asOf ? node : min;
+    const levelCount = Math.min(levels.length, register.limitCount);
+    for (let index = 0; index < levelCount; index += 1) {
+      register.setLevel(index, levels[index]!);
+    }
+
+    const windows = received.windows.map(({ ageUs, present, before }) => {
+      return { startedAt: now - ageUs, present, before };
     });
+    this.#keys.setWindows(register, windows);
   }
 }

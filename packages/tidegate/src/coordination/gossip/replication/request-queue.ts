@@ -1,124 +1,138 @@
-// Decides when a node sends its requests in a round. If there is much to exchange, it asks one node after another:
-// simultaneous answers would contain the same counts, and make up most of the traffic. If there is little, it asks all
-// at once, which spreads counts sooner.
+// Paces the requests with which a node asks its peers for their counts in a round of gossip.
+//
+// If there is little to exchange, it asks all peers at once, which spreads counts sooner. If there is much, it asks one
+// after another: simultaneous answers would contain the same counts, and make up most of the traffic. An answer may be
+// lost, so the next request is also sent after a timeout.
 
 import type { Timer } from "../../../ports/timer.ts";
 
 export interface RequestQueueOptions {
   readonly timer: Timer;
-  /** Steady clock, in microseconds. */
+  /** The steady clock, in microseconds. */
   readonly steady: () => number;
   /** How long to wait for an answer before the next request. */
   readonly timeoutMs: number;
-  /** The longest wait if answers are slow. More requests would only add to the load. */
+  /** If answers are slow, more requests would only add to the load. So the timeout then grows, up to this one. */
   readonly maxTimeoutMs: number;
+  /** Sends a request. It should call `expectAnswer()`. */
   readonly send: (address: string) => void;
 }
 
-/** The wait is this many times the average answer time. `WEIGHT` is the weight of the latest answer in the average. */
-const TIMEOUT_FACTOR = 3;
-const WEIGHT = 0.25;
-
-/** Requests are sent one after another if recent messages reached this size. */
+/** Requests are sent one after another if recent answers reached this size. */
 export const LARGE_BYTES = 4_096;
-/** The remembered message size decays by this factor with each later message. */
-const KEPT = 0.9;
+/** The remembered size decays by this factor with each later answer. */
+const SIZE_DECAY = 0.9;
+
+/** The timeout grows to this many times the average answer time. */
+const TIMEOUT_FACTOR = 3;
+/** The weight of the latest answer in that average. */
+const LATEST_WEIGHT = 0.25;
 
 export class RequestQueue {
   readonly #options: RequestQueueOptions;
-  /** Addresses from which an answer is due, and since when; the oldest first. */
-  readonly #due = new Map<string, number>();
-  /** Average answer time, in microseconds. */
-  #answerUs = 0;
-  /** Size of the largest recent message. */
-  #bytes = 0;
+  /** The addresses that are still to be asked in this round. */
   #queue: string[] = [];
-  /** Wait between two requests in the present round. */
-  #waitMs = 0;
-  #cancel: (() => void) | undefined;
+  #roundTimeoutMs = 0;
+  #cancelTimeout: (() => void) | undefined;
+
+  /** Since when an answer from each address is expected, the oldest first. */
+  readonly #expectedSince = new Map<string, number>();
+  #averageAnswerUs = 0;
+  #recentMaxBytes = 0;
 
   constructor(options: RequestQueueOptions) {
     this.#options = options;
   }
 
-  /** Whether a large answer is probably in flight. */
-  get isBusy(): boolean {
-    if (this.#bytes < LARGE_BYTES) return false;
-    const { steady, timeoutMs } = this.#options;
-    const now = steady();
-    const timeoutUs = 1_000 * this.#extend(timeoutMs);
-    for (const since of this.#due.values()) if (now - since < timeoutUs) return true;
-    return false;
-  }
-
-  /**
-   * Starts a round with requests to these nodes, in order. Even without answers, the last one is sent before the round
-   * ends. Requests that remain from the round before are dropped.
-   */
+  /** Starts a round with requests to these nodes, in order. Requests that remain from the round before are dropped. */
   start(addresses: readonly string[], roundMs: number): void {
     this.stop();
     this.#queue = [...addresses];
-    this.#waitMs = Math.min(this.#options.timeoutMs, roundMs / addresses.length);
+    // Even without answers, the last request should be sent before the round ends.
+    this.#roundTimeoutMs = Math.min(this.#options.timeoutMs, roundMs / addresses.length);
     this.sendNext();
   }
 
-  /** Adds requests to the present round. */
+  /** Adds requests to the present round, except to nodes that are queued already. */
   add(addresses: readonly string[]): void {
     this.#queue = [...new Set([...this.#queue, ...addresses])];
     this.sendNext();
   }
 
-  /** Records that an answer from an address is due. */
-  expectAnswer(address: string): void {
-    const { steady, maxTimeoutMs } = this.#options;
-    const now = steady();
-    this.#due.delete(address);
-    this.#due.set(address, now);
-    // A late answer still counts for the average time. Remove only those that will probably never come.
-    for (const [oldest, since] of this.#due) {
-      if (now - since <= 1_000 * maxTimeoutMs) break;
-      this.#due.delete(oldest);
-    }
-  }
-
-  /** Records that a message arrived. */
-  recordAnswer(address: string, bytes: number): void {
-    this.#bytes = Math.max(bytes, KEPT * this.#bytes);
-    const since = this.#due.get(address);
-    if (since === undefined) return;
-    this.#due.delete(address);
-    this.#answerUs += WEIGHT * (this.#options.steady() - since - this.#answerUs);
-  }
-
-  /** Sends the next request, unless an answer is in flight: then it waits for that, but not for too long. */
+  /** Sends queued requests until a large answer is in flight. Call it again when an answer has been handled. */
   sendNext(): void {
-    while (this.#queue.length > 0 && !this.isBusy) this.#send();
-    this.#wait();
+    while (this.#queue.length > 0 && !this.isBusy) {
+      this.#sendFirst();
+    }
+    this.#startTimeout();
   }
 
   stop(): void {
     this.#queue = [];
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#stopTimeout();
   }
 
-  /** Returns a wait that is extended if recent answers were slow. */
-  #extend(ms: number): number {
-    const slowMs = (TIMEOUT_FACTOR * this.#answerUs) / 1_000;
-    return Math.max(ms, Math.min(slowMs, this.#options.maxTimeoutMs));
+  /** Whether a large answer is probably in flight. */
+  get isBusy(): boolean {
+    if (this.#recentMaxBytes < LARGE_BYTES) return false;
+
+    const now = this.#options.steady();
+    const timeoutUs = 1_000 * this.#extendIfSlow(this.#options.timeoutMs);
+    for (const since of this.#expectedSince.values()) {
+      if (now - since < timeoutUs) return true;
+    }
+    return false;
   }
 
-  #send(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
-    this.#options.send(this.#queue.shift()!);
+  expectAnswer(address: string): void {
+    const { steady, maxTimeoutMs } = this.#options;
+    const now = steady();
+    // Delete first, so that the entry moves to the end of the map.
+    this.#expectedSince.delete(address);
+    this.#expectedSince.set(address, now);
+
+    // A late answer still counts for the average time. Remove only those that will probably never come.
+    for (const [oldest, since] of this.#expectedSince) {
+      if (now - since <= 1_000 * maxTimeoutMs) break;
+      this.#expectedSince.delete(oldest);
+    }
   }
 
-  #wait(): void {
-    if (this.#queue.length === 0 || this.#cancel !== undefined) return;
-    this.#cancel = this.#options.timer.after(this.#extend(this.#waitMs), () => {
-      this.#send();
-      this.#wait();
+  recordAnswer(address: string, bytes: number): void {
+    this.#recentMaxBytes = Math.max(bytes, SIZE_DECAY * this.#recentMaxBytes);
+
+    const since = this.#expectedSince.get(address);
+    if (since === undefined) return;
+    this.#expectedSince.delete(address);
+
+    const answerUs = this.#options.steady() - since;
+    this.#averageAnswerUs += LATEST_WEIGHT * (answerUs - this.#averageAnswerUs);
+  }
+
+  /** The queue must not be empty. */
+  #sendFirst(): void {
+    this.#stopTimeout();
+    const address = this.#queue.shift()!;
+    this.#options.send(address);
+  }
+
+  #startTimeout(): void {
+    if (this.#queue.length === 0 || this.#cancelTimeout !== undefined) return;
+
+    const timeoutMs = this.#extendIfSlow(this.#roundTimeoutMs);
+    this.#cancelTimeout = this.#options.timer.after(timeoutMs, () => {
+      this.#sendFirst();
+      this.#startTimeout();
     });
+  }
+
+  #stopTimeout(): void {
+    this.#cancelTimeout?.();
+    this.#cancelTimeout = undefined;
+  }
+
+  #extendIfSlow(timeoutMs: number): number {
+    const slowMs = (TIMEOUT_FACTOR * this.#averageAnswerUs) / 1_000;
+    return Math.max(timeoutMs, Math.min(slowMs, this.#options.maxTimeoutMs));
   }
 }

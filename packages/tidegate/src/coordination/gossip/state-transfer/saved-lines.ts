@@ -1,101 +1,163 @@
-// The lines in which a node saves its counts, and how it loads them at its start. saved-gossip.ts writes them.
+// The format of the lines in which a node saves its counts, and how it loads them at its start. saved-gossip.ts decides
+// what each line contains.
+//
+//   <sequence number> <mark> <gossip message in base64>          for example: 17 next VEcFAg…
+//
+// The file is read like a peer. Each message has registers, which are the nodes' running totals for each key, and a
+// page with the exact states of some keys. A snapshot is a run of lines from the mark "first" to the mark "last".
 
 import { messageOf } from "../../../platform/message-of.ts";
 import type { NodeContext } from "../counts/node-context.ts";
-import type { ReceivedMessage, Replica } from "../replication/replica.ts";
+import type { NodeState } from "../counts/node-state.ts";
+import { type Replica, versionsOf } from "../replication/replica.ts";
+import { MalformedMessage } from "../wire/bytes.ts";
+import type { Message } from "../wire/message.ts";
 import { readMessage } from "../wire/read-message.ts";
-import type { KeyStates } from "./key-states.ts";
+import type { StatePage } from "../wire/state-page.ts";
+import { applyStates } from "./apply-states.ts";
 
-/** Marks the first and the last line of a snapshot. Each line consists of a sequence number, a mark and a message. */
 export type LineMark = "first" | "next" | "last";
 
-export function writeLine(number: number, mark: LineMark, message: Uint8Array): string {
-  return `${number} ${mark} ${Buffer.from(message).toString("base64")}`;
+type SavedMessage = Message & { readonly page: StatePage };
+
+export function writeLine(sequence: number, mark: LineMark, message: Uint8Array): string {
+  return `${sequence} ${mark} ${Buffer.from(message).toString("base64")}`;
 }
 
-function bytesOfLine(line: string): Buffer {
-  return Buffer.from(line.split(" ", 3)[2] ?? "", "base64");
-}
-
-/** Loads lines into a node that has had no message yet. Returns the reason if a line cannot be read. */
+/**
+ * Loads lines into a node that has had no message yet. If they may lack counts, the node will copy a peer's store.
+ * @returns the reason why the first unreadable line was skipped, if there is one.
+ */
 export function loadLines(
-  all: readonly string[],
+  allLines: readonly string[],
   context: NodeContext,
-  { replica, states }: { readonly replica: Replica; readonly states: KeyStates },
+  replica: Replica,
 ): string | undefined {
-  // An earlier file may have keys that were reset since, and registers of nodes that are forgotten.
-  const { from, isWhole } = findSnapshot(all);
-  const lines = all.slice(from);
+  const { keys } = context;
+
+  // Older lines may have keys that were reset since, and registers of nodes that are forgotten.
+  const snapshot = findLastSnapshot(allLines);
+  const lines = allLines.slice(snapshot.from);
+
   // All registers come first, because a state may include those of later lines.
-  const received = loadRegisters(lines, context, replica);
-  // Later states include all units of the nodes that the writer has forgotten, without their registers.
-  const forgotten = replica.listed().filter(({ isForgotten }) => isForgotten);
-  for (const node of forgotten) {
-    node.version = Number.POSITIVE_INFINITY;
-    context.keys.compact(node, node.version);
+  for (const line of lines) {
+    loadRegisters(line, context, replica);
   }
+  const forgotten = compactForgottenNodes(context, replica);
+
   // If the node restarted with less memory, drop the registers so that they do not evict the states.
-  const isFull = context.keys.room < 1;
-  if (isFull) for (const node of replica.nodes()) context.keys.compact(node, node.version);
-  let fault: string | undefined;
-  let hasAllCounts = false;
-  let endsInReset = false;
-  for (const [index, line] of lines.entries()) {
-    try {
-      const { header, digest, page } = readMessage(bytesOfLine(line));
-      states.apply({ ...received[index]!, page }, { replaces: true, offsetUs: 0 });
-      hasAllCounts = header.hasAllCounts;
-      // A state may include a reset whose write a crash has cut off, and that no peer has received.
-      endsInReset ||=
-        digest.some(({ instance, version }) => version > (replica.find(instance)?.version ?? 0)) &&
-        page!.states.some(({ registers }) => registers.some(({ hasReset }) => hasReset));
-    } catch (error) {
-      fault ??= messageOf(error);
+  const isFull = keys.room < 1;
+  if (isFull) {
+    for (const node of replica.nodes()) {
+      keys.compact(node, node.version);
     }
   }
-  for (const node of forgotten) replica.remove(node);
-  replica.lacksCounts = !isWhole || !hasAllCounts || isFull || endsInReset || fault !== undefined;
+
+  const { hasAllCounts, fault } = loadStates(lines, context, replica);
+  for (const node of forgotten) {
+    replica.remove(node);
+  }
+
+  const isComplete = snapshot.isWhole && hasAllCounts && !isFull && fault === undefined;
+  replica.catchUp.recordCopy({ isComplete });
   return fault;
 }
 
 /** Returns the index at which the last complete snapshot begins, and whether no line is missing from there on. */
-function findSnapshot(lines: readonly string[]): { from: number; isWhole: boolean } {
-  const found = { from: 0, isWhole: false };
-  let first: number | undefined;
-  let next = 0;
+function findLastSnapshot(lines: readonly string[]): { from: number; isWhole: boolean } {
+  let from = 0;
+  let isWhole = false;
+  let openSnapshotAt: number | undefined;
+  let expected = 0;
+
   for (const [index, line] of lines.entries()) {
-    const [number, mark] = line.split(" ", 2);
-    if (Number(number) !== next && number !== "0") {
-      first = undefined;
-      found.isWhole = false;
+    const [sequence, mark] = line.split(" ", 2);
+    // Each start of the node counts from 0 again.
+    const followsMissingLine = Number(sequence) !== expected && sequence !== "0";
+    if (followsMissingLine) {
+      openSnapshotAt = undefined;
+      isWhole = false;
     }
-    if (mark === "first") first = index;
-    if (mark === "last" && first !== undefined) {
-      found.from = first;
-      found.isWhole = true;
+    expected = Number(sequence) + 1;
+
+    if (mark === "first") {
+      openSnapshotAt = index;
+    } else if (mark === "last" && openSnapshotAt !== undefined) {
+      from = openSnapshotAt;
+      isWhole = true;
     }
-    next = Number(number) + 1;
   }
-  return found;
+  return { from, isWhole };
 }
 
-/** Returns the message of each line without its states; undefined if it cannot be read. */
-function loadRegisters(
-  lines: readonly string[],
-  { wall, steady }: NodeContext,
-  replica: Replica,
-): (ReceivedMessage | undefined)[] {
-  return lines.map((line) => {
-    try {
-      const message = readMessage(bytesOfLine(line), { skipsStates: true });
-      const writtenAt = steady() - Math.max(wall() - message.page!.wallUs, 0);
-      const received = replica.receive(message, writtenAt, writtenAt);
-      replica.adoptForgotten(message.page!, writtenAt);
-      for (const node of replica.nodes())
-        if (node !== replica.own && !received.versions.has(node.instance)) node.isForgotten = true;
-      return received;
-    } catch {
-      return undefined;
+function loadRegisters(line: string, { wall, steady }: NodeContext, replica: Replica): void {
+  try {
+    const message = readLine(line, { skipsStates: true });
+    // The steady clock starts anew with each process, so only the wall clock can date the line.
+    const writtenAt = steady() - Math.max(wall() - message.page.wallUs, 0);
+    const { versions } = replica.receive(message, writtenAt, writtenAt);
+    replica.adoptForgotten(message.page, writtenAt);
+
+    // If an earlier line listed a node and this one does not, the writer has forgotten it in between.
+    for (const node of replica.nodes()) {
+      if (node !== replica.own && !versions.has(node.instance)) {
+        node.isForgotten = true;
+      }
     }
+  } catch {
+    // loadStates() reads the line again, and reports the error.
+  }
+}
+
+/** Later states include all units of a forgotten node, without naming its registers. So those must not count again. */
+function compactForgottenNodes({ keys }: NodeContext, replica: Replica): NodeState[] {
+  const forgotten = replica.listed().filter(({ isForgotten }) => isForgotten);
+  for (const node of forgotten) {
+    node.version = Number.POSITIVE_INFINITY;
+    keys.compact(node, node.version);
+  }
+  return forgotten;
+}
+
+function loadStates(
+  lines: readonly string[],
+  context: NodeContext,
+  replica: Replica,
+): { hasAllCounts: boolean; fault: string | undefined } {
+  let writerHadAllCounts = false;
+  let mayLackReset = false;
+  let fault: string | undefined;
+
+  for (const line of lines) {
+    try {
+      const message = readLine(line, { skipsStates: false });
+      const { header, digest, page } = message;
+      const sender = { digest, versions: versionsOf(digest) };
+      applyStates(context, page.states, { replica, sender, replaces: true, clockOffsetUs: 0 });
+
+      writerHadAllCounts = header.hasAllCounts;
+      mayLackReset ||= mayIncludeLostReset(message, replica);
+    } catch (error) {
+      fault ??= messageOf(error);
+    }
+  }
+  return { hasAllCounts: writerHadAllCounts && !mayLackReset, fault };
+}
+
+/** A state may include a reset whose write a crash has cut off the file, and that no peer has received. */
+function mayIncludeLostReset({ digest, page }: SavedMessage, replica: Replica): boolean {
+  const hasLostWrites = digest.some(({ instance, version }) => {
+    return version > replica.versionOf(instance);
   });
+  if (!hasLostWrites) return false;
+
+  return page.states.some(({ registers }) => registers.some(({ hasReset }) => hasReset));
+}
+
+/** @throws MalformedMessage if the line is invalid. */
+function readLine(line: string, options: { skipsStates: boolean }): SavedMessage {
+  const [, , base64 = ""] = line.split(" ", 3);
+  const { page, ...message } = readMessage(Buffer.from(base64, "base64"), options);
+  if (page === undefined) throw new MalformedMessage("ends too early");
+  return { ...message, page };
 }

@@ -1,5 +1,5 @@
-// Writes and reads the values of a message: bytes, whole numbers and strings. Messages may come from anyone, so the
-// reader checks each value.
+// Writes and reads the primitive values of a gossip message: bytes, varints and strings. Each method of `ByteWriter`
+// has its counterpart in `ByteReader`. Messages may come from anyone, so the reader checks each value.
 
 /** Thrown if a message is invalid. */
 export class MalformedMessage extends Error {
@@ -13,13 +13,21 @@ export function clampUnits(units: number): number {
   return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
 }
 
-/** Created on first use, because jsdom has no TextDecoder. */
-let decoder: InstanceType<typeof TextDecoder> | undefined;
+/** A varint has seven bits in each byte, so a safe integer takes up to eight. */
+const MAX_VARINT_BYTES = 8;
 
-/** Appends values to a buffer. */
+/** UTF-8 takes up to this many bytes for one UTF-16 code unit. */
+const MAX_BYTES_PER_CODE_UNIT = 3;
+
+/** In place of the number of an earlier string: the string itself follows. */
+const NEW_STRING = 0;
+
+/** Appends values to a buffer that grows as needed. */
 export class ByteWriter {
   #bytes = Buffer.alloc(1_024);
+  /** The strings of `repeatedString()` so far, numbered from 1. */
   readonly #strings = new Map<string, number>();
+  /** The number of bytes so far. Only this class writes it. */
   length = 0;
 
   /** The bytes so far; valid until the next write. */
@@ -38,22 +46,23 @@ export class ByteWriter {
     this.#bytes[this.length++] = value;
   }
 
-  /** Writes a whole number from 0 to 2^53 - 1: seven bits per byte, the lowest first. */
+  /** Writes a whole number from 0 to 2^53 - 1 as a varint: the lowest bits first, with 0x80 set if more follow. */
   number(value: number): void {
-    this.#makeRoom(8);
+    this.#makeRoom(MAX_VARINT_BYTES);
     const bytes = this.#bytes;
     let at = this.length;
     let left = value;
     while (left >= 0x80) {
       // The operator keeps the lowest bits of any safe integer. With %, V8 would call a function for large ones.
       bytes[at++] = left | 0x80;
+      // A shift is faster than a division, but works only on 32 bits.
       left = left < 0x8000_0000 ? left >>> 7 : Math.floor(left / 0x80);
     }
     bytes[at++] = left;
     this.length = at;
   }
 
-  /** Writes a whole number that may be negative. */
+  /** Writes a whole number that may be negative, in zigzag encoding: 0, -1, 1, -2 become 0, 1, 2, 3. */
   signed(value: number): void {
     this.number(value < 0 ? -2 * value - 1 : 2 * value);
   }
@@ -72,48 +81,68 @@ export class ByteWriter {
     this.number(0);
   }
 
-  /** Writes a string in UTF-8, or as UTF-16 code units if it is not well-formed Unicode. */
+  /**
+   * Writes a string after its length. UTF-8 cannot carry a lone surrogate, so such a string is written in UTF-16. The
+   * lowest bit of the length tells them apart: 2n for n bytes of UTF-8, and 2n + 1 for n code units of UTF-16.
+   */
   string(value: string): void {
-    if (this.#ascii(value)) return;
-    const isWide = !value.isWellFormed();
-    this.number(isWide ? 2 * value.length + 1 : 2 * Buffer.byteLength(value));
-    this.encoded(value, isWide ? "utf16le" : "utf8");
+    const isWritten = this.#tryAscii(value);
+    if (isWritten) return;
+
+    if (value.isWellFormed()) {
+      this.number(2 * Buffer.byteLength(value));
+      this.encoded(value, "utf8");
+    } else {
+      this.number(2 * value.length + 1);
+      this.encoded(value, "utf16le");
+    }
   }
 
-  /** Writes a string if it is ASCII. For a key, that takes a fraction of the time of a call into Node. */
-  #ascii(value: string): boolean {
+  /**
+   * Writes a string as ASCII, and takes it back if it has other characters. For a short key, that takes a fraction of
+   * the time of a call into Node.
+   */
+  #tryAscii(value: string): boolean {
     const start = this.length;
     this.number(2 * value.length);
     this.#makeRoom(value.length);
+
     const bytes = this.#bytes;
     let at = this.length;
-    let bits = 0;
+    let allBits = 0;
     for (let index = 0; index < value.length; index += 1) {
       const code = value.charCodeAt(index);
       bytes[at++] = code;
-      bits |= code;
+      allBits |= code;
     }
-    this.length = bits < 0x80 ? at : start;
-    return bits < 0x80;
+
+    const isAscii = allBits < 0x80;
+    this.length = isAscii ? at : start;
+    return isAscii;
   }
 
   /** Writes a string in full once, and then by its number. */
   repeatedString(text: string): void {
     const known = this.#strings.get(text);
-    this.number(known ?? 0);
-    if (known !== undefined) return;
+    if (known !== undefined) {
+      this.number(known);
+      return;
+    }
+
     this.#strings.set(text, this.#strings.size + 1);
+    this.number(NEW_STRING);
     this.string(text);
   }
 
   /** Writes a string in the given encoding, without a length prefix. */
   encoded(value: string, encoding: BufferEncoding): void {
-    this.#makeRoom(3 * value.length);
+    this.#makeRoom(MAX_BYTES_PER_CODE_UNIT * value.length);
     this.length += this.#bytes.write(value, this.length, encoding);
   }
 
   #makeRoom(min: number): void {
     if (this.length + min <= this.#bytes.length) return;
+
     const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + min));
     bytes.set(this.written);
     this.#bytes = bytes;
@@ -143,7 +172,7 @@ export class ByteReader {
   number(): number {
     let value = 0;
     let scale = 1;
-    for (let length = 1; length <= 8; length += 1) {
+    for (let length = 1; length <= MAX_VARINT_BYTES; length += 1) {
       const byte = this.byte();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
@@ -176,35 +205,43 @@ export class ByteReader {
   }
 
   /** Reads a number of entries, at most `max`, and checks that the remaining bytes can hold them. */
-  count(max: number, bytesEach: number): number {
-    const value = this.number();
-    if (value > max || value * bytesEach > this.left)
+  count(max: number, minBytesEach: number): number {
+    const count = this.number();
+    if (count > max || count * minBytesEach > this.left) {
       throw new MalformedMessage("too many entries");
-    return value;
+    }
+    return count;
   }
 
   /** Reads a string of at most `max` UTF-16 code units. */
   string(max: number): string {
-    const size = this.number();
-    const isWide = size % 2 === 1;
-    const length = Math.floor(size / 2);
-    const bytes = isWide ? 2 * length : length;
-    if (bytes > Math.min(3 * max, this.left)) throw new MalformedMessage("a string is too long");
-    const text = isWide
-      ? Buffer.from(this.raw(bytes)).toString("utf16le")
-      : decode(this.raw(bytes));
+    const prefix = this.number();
+    const isUtf16 = prefix % 2 === 1;
+    const length = Math.floor(prefix / 2);
+    const byteLength = isUtf16 ? 2 * length : length;
+    if (byteLength > Math.min(MAX_BYTES_PER_CODE_UNIT * max, this.left)) {
+      throw new MalformedMessage("a string is too long");
+    }
+
+    const bytes = this.raw(byteLength);
+    const text = isUtf16 ? Buffer.from(bytes).toString("utf16le") : decodeUtf8(bytes);
     if (text.length > max) throw new MalformedMessage("a string is too long");
     return text;
   }
 
-  /** Reads a string of repeatedString(). */
   repeatedString(max: number): string {
     const number = this.number();
-    if (number === 0) this.#strings.push(this.string(max));
-    const text = number === 0 ? this.#strings.at(-1) : this.#strings[number - 1];
-    if (text === undefined || text.length > max)
+    if (number === NEW_STRING) {
+      const text = this.string(max);
+      this.#strings.push(text);
+      return text;
+    }
+
+    const earlier = this.#strings[number - 1];
+    if (earlier === undefined || earlier.length > max) {
       throw new MalformedMessage("unknown number of a string");
-    return text;
+    }
+    return earlier;
   }
 
   /** Returns a view of the next bytes, without copying them. */
@@ -215,7 +252,10 @@ export class ByteReader {
   }
 }
 
-function decode(bytes: Uint8Array): string {
+/** Created on first use, because jsdom has no TextDecoder. */
+let decoder: InstanceType<typeof TextDecoder> | undefined;
+
+function decodeUtf8(bytes: Uint8Array): string {
   decoder ??= new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
   try {
     return decoder.decode(bytes);

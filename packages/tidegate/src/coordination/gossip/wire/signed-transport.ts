@@ -1,10 +1,11 @@
-// Signs outgoing messages if there is a secret, and rejects invalid incoming ones. The signature follows the message:
-// HMAC-SHA-256 (RFC 2104).
+// Wraps the transport of gossip. It signs outgoing messages if there is a secret, rejects incoming ones that are too
+// large, unsigned or malformed, and reports all of them to telemetry. The signature is an HMAC-SHA-256 (RFC 2104) that
+// follows the message.
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { GossipMessage, InternalTelemetry, Warning } from "../../../ports/telemetry.ts";
 import type { Transport } from "../../../ports/transport.ts";
-import { MESSAGE_VERSION } from "./message.ts";
+import { MESSAGE_VERSION } from "./layout.ts";
 import { versionOf } from "./read-message.ts";
 
 const SIGNATURE_BYTES = 32;
@@ -23,6 +24,8 @@ export interface SignedTransport extends Pick<Transport, "send" | "close"> {
   open(read: (message: Uint8Array) => void): void | Promise<void>;
 }
 
+type Rejection = NonNullable<GossipMessage["reason"]>;
+
 interface SigningOptions {
   readonly transport: Transport;
   /** The first one signs, and each is accepted. Empty if messages are not signed. */
@@ -37,19 +40,22 @@ export function withSignatures(
   const maxBytes = maxMessageBytes + SLACK_BYTES;
   const [ownSecret] = secrets;
   const signatureBytes = ownSecret === undefined ? 0 : SIGNATURE_BYTES;
-  let hasWarned = false;
+  let hasWarnedOfVersion = false;
 
   /** Passes a valid message to `read`, or returns the reason to reject it. */
-  function accept(bytes: Uint8Array, read: (message: Uint8Array) => void): GossipMessage["reason"] {
+  function deliver(bytes: Uint8Array, read: (message: Uint8Array) => void): Rejection | undefined {
     if (bytes.length > maxBytes) return "too-large";
+
     const version = versionOf(bytes);
     if (version === undefined) return "malformed";
     if (version !== MESSAGE_VERSION) return "version";
+
     if (bytes.length < signatureBytes) return "unsigned";
     const message = bytes.subarray(0, bytes.length - signatureBytes);
     const signature = bytes.subarray(message.length);
-    const hasSigned = (secret: string) => timingSafeEqual(sign(secret, message), signature);
-    if (secrets.length > 0 && !secrets.some(hasSigned)) return "unsigned";
+    const isSignedWith = (secret: string) => timingSafeEqual(sign(secret, message), signature);
+    if (secrets.length > 0 && !secrets.some(isSignedWith)) return "unsigned";
+
     try {
       read(message);
       telemetry?.gossiped?.({ direction: "received", bytes: bytes.length });
@@ -60,23 +66,37 @@ export function withSignatures(
     }
   }
 
+  function reportRejection(reason: Rejection, bytes: number): void {
+    telemetry?.gossiped?.({ direction: "rejected", bytes, reason });
+    if (reason === "version" && !hasWarnedOfVersion) {
+      telemetry?.onWarning?.(OTHER_VERSION);
+      hasWarnedOfVersion = true;
+    }
+  }
+
   return {
-    open: (read) =>
-      transport.open((bytes) => {
-        const reason = accept(bytes, read);
+    open(read) {
+      const receive = (bytes: Uint8Array): boolean => {
+        const reason = deliver(bytes, read);
         if (reason === undefined) return true;
-        telemetry?.gossiped?.({ direction: "rejected", bytes: bytes.length, reason });
-        if (reason === "version" && !hasWarned) telemetry?.onWarning?.(OTHER_VERSION);
-        hasWarned ||= reason === "version";
+
+        reportRejection(reason, bytes.length);
         return false;
-      }, maxBytes),
+      };
+      return transport.open(receive, maxBytes);
+    },
+
     send(address, message) {
       const bytes = new Uint8Array(message.length + signatureBytes);
       bytes.set(message);
-      if (ownSecret !== undefined) bytes.set(sign(ownSecret, message), message.length);
+      if (ownSecret !== undefined) {
+        bytes.set(sign(ownSecret, message), message.length);
+      }
+
       telemetry?.gossiped?.({ direction: "sent", bytes: bytes.length });
       transport.send(address, bytes);
     },
+
     close: () => transport.close(),
   };
 }

@@ -1,11 +1,16 @@
-// A page has the exact states of some keys in a node's store, and the registers that each state includes. Nodes copy
-// pages from each other, and save them in files.
+// Writes and reads a page: the exact states of some keys in a node's store. Nodes copy pages from each other in a state
+// transfer, and save them in files. Each state names the registers (the nodes' running totals) whose units it includes,
+// so that the receiver counts none of them twice.
+//
+//   page     head │ (mark, state)… │ end mark │ offset of the next page
+//   state    policy │ key │ unpublished │ registers… │ form │ count, unless unused │ metadata, if the form has it
+//   count    the limits as a string │ the numbers of their state
 
 import { DEFINITIONS } from "../../../algorithms/algorithms.ts";
 import { type CompiledLimit, isBucket } from "../../../algorithms/dispatch.ts";
 import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
-import { NO_METADATA } from "../../../algorithms/state/metadata.ts";
+import { type KeyMetadata, NO_METADATA } from "../../../algorithms/state/metadata.ts";
 import { createState, mapLimits, widthOf } from "../../../algorithms/state/state.ts";
 import { isInRange } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
@@ -14,20 +19,25 @@ import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { KeyCount } from "../counts/counting-store.ts";
 import type { Total } from "../counts/cut.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
-import { COUNT_FORMS, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
+import { COUNT_FORMS, MAX_POLICY, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
 
-/** The maximum length of a policy's name in a message: a name, a slash and a unit. */
-export const MAX_POLICY = 64 + 1 + 64;
-const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
-const MAX_CACHED_LIMITS = 1_000;
 /** A page of this many states takes about 5 ms to write or to apply. */
 const MAX_STATES = 2_000;
 
+const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
+
+/** Bounds for the counts that a key keeps of limits that are not in force. */
+const MAX_INACTIVE = 2 * MAX_LIMITS;
+const MIN_INACTIVE_BYTES = 4;
+
 export interface PageHead {
-  /** The sender's wall clock, in microseconds. */
+  /** The sender's wall clock, to which the times in the states refer. */
   readonly wallUs: number;
+  /** The states include the units of nodes that ended longer ago than this, although the sender has removed those. */
   readonly forgottenAgeMs: number;
+  /** The id of the list of keys that the page is a part of. */
   readonly listing: number;
+  /** The offset of the page in that list. */
   readonly from: number;
 }
 
@@ -42,7 +52,7 @@ export interface KeyState {
   readonly key: string;
   /** Undefined if the key is unused. */
   readonly count: KeyCount | undefined;
-  /** Units that the count includes beside those of registers. */
+  /** The sender's own units that the count includes, but that are in no register yet. */
   readonly unpublished: number;
   readonly registers: readonly IncludedRegister[];
 }
@@ -53,55 +63,111 @@ export interface IncludedRegister extends Total {
   readonly hasReset: boolean;
 }
 
-/** Writes states until the writer has `fullAt` bytes, but at least one. */
+/** Returns the count of an unused key. */
+export function emptyCount(limits: readonly CompiledLimit[]): KeyCount {
+  return { limits, numbers: new Float64Array(widthOf(limits)), at: 0 };
+}
+
+/** Writes states until the writer has `fullAt` bytes, but at least one, so that a transfer always advances. */
 export function writePage(
   writer: ByteWriter,
   head: PageHead,
   states: Iterator<KeyState>,
   fullAt: number,
 ): void {
-  for (const number of [head.wallUs, head.forgottenAgeMs, head.listing, head.from])
-    writeWhole(writer, number);
+  writeWhole(writer, head.wallUs);
+  writeWhole(writer, head.forgottenAgeMs);
+  writeWhole(writer, head.listing);
+  writeWhole(writer, head.from);
   writer.emptyExtension();
-  let count = 0;
+
+  let written = 0;
   let next = states.next();
-  while (!next.done && (count === 0 || (count < MAX_STATES && writer.length < fullAt))) {
+  while (!next.done) {
+    const isFull = written >= MAX_STATES || writer.length >= fullAt;
+    if (isFull && written > 0) break;
+
     writer.byte(STATE_MARKS.state);
     writeState(writer, next.value);
     writer.emptyExtension();
-    count += 1;
+    written += 1;
     next = states.next();
   }
+
   writer.byte(STATE_MARKS.end);
-  writer.number(next.done ? NO_NEXT_PAGE : head.from + count);
+  writer.number(next.done ? NO_NEXT_PAGE : head.from + written);
 }
 
-function writeState(
-  writer: ByteWriter,
-  { policy, key, count, unpublished, registers }: KeyState,
-): void {
+/** @throws MalformedMessage if the page is invalid. */
+export function readPage(reader: ByteReader): StatePage {
+  const head = readHead(reader);
+  const states: KeyState[] = [];
+  while (reader.byte() === STATE_MARKS.state) {
+    states.push(readState(reader));
+    reader.skipExtension();
+  }
+  return { ...head, states, next: reader.number() };
+}
+
+/** Reads only the head, and leaves the rest of the page in the reader. */
+export function readPageWithoutStates(reader: ByteReader): StatePage {
+  return { ...readHead(reader), states: [], next: NO_NEXT_PAGE };
+}
+
+function readHead(reader: ByteReader): PageHead {
+  const wallUs = reader.number();
+  const forgottenAgeMs = reader.number();
+  const listing = reader.number();
+  const from = reader.number();
+  reader.skipExtension();
+  return { wallUs, forgottenAgeMs, listing, from };
+}
+
+function writeState(writer: ByteWriter, state: KeyState): void {
+  const { policy, key, count, unpublished, registers } = state;
   writer.repeatedString(policy);
   writer.string(key);
   writer.signed(clampUnits(unpublished));
+
   writer.number(registers.length);
   for (const register of registers) {
     writer.number(register.node);
     writeTotal(writer, register);
     writer.boolean(register.hasReset);
   }
-  const metadata = count?.metadata?.inactiveUntil ? count.metadata : undefined;
-  const form = metadata === undefined ? COUNT_FORMS.plain : COUNT_FORMS.withMetadata;
-  writer.byte(count === undefined ? COUNT_FORMS.unused : form);
-  if (count !== undefined) writeCount(writer, count);
-  if (metadata === undefined) return;
-  const { inactive, merged, inactiveUntil } = metadata;
-  writer.number(inactive.length);
-  for (const { id, limit, numbers } of inactive) {
-    writer.repeatedString(id);
-    writeCount(writer, { limits: [limit], numbers, at: 0 });
+
+  if (count === undefined) {
+    writer.byte(COUNT_FORMS.unused);
+  } else if (count.metadata?.inactiveUntil) {
+    writer.byte(COUNT_FORMS.withMetadata);
+    writeCount(writer, count);
+    writeMetadata(writer, count.metadata);
+  } else {
+    writer.byte(COUNT_FORMS.plain);
+    writeCount(writer, count);
   }
-  for (const number of [merged.units, merged.from, merged.until, inactiveUntil])
-    writeWhole(writer, number);
+}
+
+function readState(reader: ByteReader): KeyState {
+  const policy = reader.repeatedString(MAX_POLICY);
+  const key = reader.string(MAX_COUNTED);
+  const unpublished = reader.signed();
+
+  const registers: IncludedRegister[] = [];
+  for (let left = reader.number(); left > 0; left -= 1) {
+    const node = reader.number();
+    const { id, version, units } = readTotal(reader);
+    registers.push({ node, id, version, units, hasReset: reader.boolean() });
+  }
+
+  const form = reader.byte();
+  let count: KeyCount | undefined;
+  if (form === COUNT_FORMS.withMetadata) {
+    count = { ...readCount(reader), metadata: readMetadata(reader) };
+  } else if (form !== COUNT_FORMS.unused) {
+    count = readCount(reader);
+  }
+  return { policy, key, unpublished, registers, count };
 }
 
 export function writeTotal(writer: ByteWriter, { id, version, units }: Total): void {
@@ -117,91 +183,97 @@ export function readTotal(reader: ByteReader): Total {
   return { id, version, units: reader.signed() };
 }
 
-function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
-  writer.repeatedString(writeLimits(limits));
-  for (let index = at, end = at + widthOf(limits); index < end; index += 1)
-    writeWhole(writer, numbers[index]!);
-}
-
-/** Returns the count of an unused key. */
-export function emptyCount(limits: readonly CompiledLimit[]): KeyCount {
-  return { limits, numbers: new Float64Array(widthOf(limits)), at: 0 };
-}
-
-function writeWhole(writer: ByteWriter, number: number): void {
-  writer.number(Math.min(Math.max(Math.round(number), 0), Number.MAX_SAFE_INTEGER));
-}
-
-/** @throws MalformedMessage if the page is invalid. */
-export function readPage(reader: ByteReader, skipsStates: boolean): StatePage {
-  const wallUs = reader.number();
-  const forgottenAgeMs = reader.number();
-  const listing = reader.number();
-  const from = reader.number();
-  reader.skipExtension();
-  const states: KeyState[] = [];
-  if (skipsStates) return { wallUs, forgottenAgeMs, listing, from, states, next: NO_NEXT_PAGE };
-  while (reader.byte() === STATE_MARKS.state) {
-    states.push(readState(reader));
-    reader.skipExtension();
+/** Writes the counts that a key keeps of limits that are not in force. */
+function writeMetadata(writer: ByteWriter, { inactive, merged, inactiveUntil }: KeyMetadata): void {
+  writer.number(inactive.length);
+  for (const { id, limit, numbers } of inactive) {
+    writer.repeatedString(id);
+    writeCount(writer, { limits: [limit], numbers, at: 0 });
   }
-  return { wallUs, forgottenAgeMs, listing, from, states, next: reader.number() };
+
+  writeWhole(writer, merged.units);
+  writeWhole(writer, merged.from);
+  writeWhole(writer, merged.until);
+  writeWhole(writer, inactiveUntil);
 }
 
-function readState(reader: ByteReader): KeyState {
-  const policy = reader.repeatedString(MAX_POLICY);
-  const key = reader.string(MAX_COUNTED);
-  const unpublished = reader.signed();
-  const registers: IncludedRegister[] = [];
-  for (let left = reader.number(); left > 0; left -= 1) {
-    const node = reader.number();
-    const { id, version, units } = readTotal(reader);
-    registers.push({ node, id, version, units, hasReset: reader.boolean() });
-  }
-  const form = reader.byte();
-  const count = form === COUNT_FORMS.unused ? undefined : readCount(reader);
-  if (form !== COUNT_FORMS.withMetadata) return { policy, key, unpublished, registers, count };
-  const inactive = Array.from({ length: reader.count(2 * MAX_LIMITS, 4) }, () => {
+function readMetadata(reader: ByteReader): KeyMetadata {
+  const inactive = Array.from({ length: reader.count(MAX_INACTIVE, MIN_INACTIVE_BYTES) }, () => {
     const id = reader.repeatedString(MAX_LIMITS_TEXT);
     const { limits, numbers } = readCount(reader);
     return { id, limit: limits[0]!, numbers, entries: undefined };
   });
+
   const merged = { units: reader.number(), from: reader.number(), until: reader.number() };
-  const metadata = { ...NO_METADATA, inactive, merged, inactiveUntil: reader.number() };
-  return { policy, key, unpublished, registers, count: { ...count!, metadata } };
+  return { ...NO_METADATA, inactive, merged, inactiveUntil: reader.number() };
 }
 
-/** Caches parsed limits, so that keys with equal limits share one array and their table stores it only once. */
-const limitsByText = new Map<string, readonly CompiledLimit[]>();
+function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void {
+  writer.repeatedString(writeLimits(limits));
+  const end = at + widthOf(limits);
+  for (let index = at; index < end; index += 1) {
+    writeWhole(writer, numbers[index]!);
+  }
+}
 
 function readCount(reader: ByteReader): KeyCount {
-  const text = reader.repeatedString(MAX_LIMITS_TEXT);
-  if (limitsByText.size > MAX_CACHED_LIMITS) limitsByText.clear();
-  const limits = limitsByText.get(text) ?? limitsByText.set(text, parseLimits(text)).get(text)!;
+  const limits = parseLimitsCached(reader.repeatedString(MAX_LIMITS_TEXT));
   const count = emptyCount(limits);
-  for (let at = 0; at < count.numbers.length; at += 1) count.numbers[at] = reader.number();
+  for (let at = 0; at < count.numbers.length; at += 1) {
+    count.numbers[at] = reader.number();
+  }
+
   mapLimits(limits, createState(count.numbers, 0), (limit, state) => {
-    if (isBucket(limit) && !isInRange(limit, state))
+    if (isBucket(limit) && !isInRange(limit, state)) {
       throw new MalformedMessage("a bucket is out of range");
+    }
   });
   return count;
 }
 
+/** Writes the nearest number that the format can carry. */
+function writeWhole(writer: ByteWriter, number: number): void {
+  writer.number(Math.min(Math.max(Math.round(number), 0), Number.MAX_SAFE_INTEGER));
+}
+
+/** Lets keys with equal limits share one array, so that their table in the store keeps it only once. */
+const limitsByText = new Map<string, readonly CompiledLimit[]>();
+const MAX_CACHED_LIMITS = 1_000;
+
+function parseLimitsCached(text: string): readonly CompiledLimit[] {
+  if (limitsByText.size > MAX_CACHED_LIMITS) {
+    limitsByText.clear();
+  }
+
+  let limits = limitsByText.get(text);
+  if (limits === undefined) {
+    limits = parseLimits(text);
+    limitsByText.set(text, limits);
+  }
+  return limits;
+}
+
+/** The string may be forged. So it must have supported limits, in exactly the form that we would write. */
 function parseLimits(text: string): CompiledLimit[] {
   try {
     const limits = readLimits(text);
-    if (limits.length <= MAX_LIMITS && limits.every(isValid) && writeLimits(limits) === text)
-      return limits;
+    const areSupported = limits.length <= MAX_LIMITS && limits.every(isSupported);
+    if (areSupported && writeLimits(limits) === text) return limits;
   } catch {
     // Fall through to the error below.
   }
   throw new MalformedMessage("invalid limits");
 }
 
-function isValid(limit: CompiledLimit): boolean {
-  const isWhole = (number: number, min: number) => Number.isSafeInteger(number) && number >= min;
-  if (!DEFINITIONS[limit.algorithm].additive || !isWhole(limit.limit, 0)) return false;
-  if (!isBucket(limit)) return isWhole(limit.windowUs, 1) && !startsOnRequest(limit);
+/** Whether gossip can add up the counts of a limit, and its numbers keep the arithmetic exact. */
+function isSupported(limit: CompiledLimit): boolean {
+  if (!DEFINITIONS[limit.algorithm].additive || !isWholeFrom(0, limit.limit)) return false;
+  if (!isBucket(limit)) return isWholeFrom(1, limit.windowUs) && !startsOnRequest(limit);
+
   const isExact = limit.limit * limit.units <= 2 ** 52 && limit.windowUs <= MAX_FILL_US;
-  return isExact && isWhole(limit.units, 1) && isWhole(limit.periodUs, 1);
+  return isExact && isWholeFrom(1, limit.units) && isWholeFrom(1, limit.periodUs);
+}
+
+function isWholeFrom(min: number, number: number): boolean {
+  return Number.isSafeInteger(number) && number >= min;
 }

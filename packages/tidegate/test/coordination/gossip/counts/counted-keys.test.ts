@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
+import { startWindows } from "../../../../src/coordination/gossip/replication/own-windows.ts";
 import { fixedWindow } from "../../../../src/index.ts";
 import { heapUsed } from "../../../support/heap-used.ts";
 import { nodeStateOf } from "../messages.ts";
@@ -12,7 +12,6 @@ import { createRig } from "../rig.ts";
 test("an active key takes about the bytes that are counted for it", () => {
   const { context, policy } = createRig([fixedWindow({ limit: 10, window: "1m" })]);
   const { keys } = context;
-  const publisher = new Publisher(context, nodeStateOf("1".repeat(16)), 1);
   const names = Array.from(
     { length: 20_000 },
     (_, index) => keys.findOrAdd("api", `${index}`).name,
@@ -20,7 +19,7 @@ test("an active key takes about the bytes that are counted for it", () => {
   const before = { real: heapUsed(), counted: keys.bytes };
   for (const name of names) {
     const key = keys.activate("api", name);
-    publisher.startWindows(key, policy);
+    startWindows(context, key, policy);
     // Fractions take more memory than small integers.
     Object.assign(key, { overUntil: 0.5, turn: 0.5, retryAt: 0.5 });
     Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { createAvailability } from "../../../../src/coordination/gossip/counts/availability.ts";
 import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
-import { createAvailability } from "../../../../src/coordination/gossip/counts/remote-units.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { createPolicy } from "../../../../src/policy/policy.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";

@@ -5,7 +5,7 @@ import type { PeerChange } from "tidegate/internal";
 import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import { createClusterView } from "../../../../src/coordination/gossip/counts/node-context.ts";
-import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";
+import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
 import { Peers } from "../../../../src/coordination/gossip/membership/peers.ts";
 import { Replica } from "../../../../src/coordination/gossip/replication/replica.ts";
 import { messageOf, nodeStateOf, readInto } from "../messages.ts";
@@ -83,8 +83,8 @@ test("a node that restarts at its address is one node, with its new instance", (
   const second = receiveFrom("b:1", 50_000);
   peers.refresh(50_000);
   assert.deepEqual([cluster.nodes, cluster.reachable], [2, 2]);
-  assert.equal(replica.find(first.instance)!.isObsolete, true);
-  assert.equal(replica.find(second.instance)!.isObsolete, false);
+  assert.equal(replica.find(first.instance)!.liveness.isObsolete, true);
+  assert.equal(replica.find(second.instance)!.liveness.isObsolete, false);
   assert.equal(peers.all(50_000)[0]!.instance, second.instance);
   assert.deepEqual(changes, ["b:1 reachable"], "the restart is no change of state");
 });
@@ -93,7 +93,7 @@ test("an earlier instance of this node is not a peer", () => {
   const { peers, changes, receiveFrom, replica, cluster } = createPeers([]);
   const before = receiveFrom("own:1", 1_000);
   peers.refresh(1_000);
-  assert.equal(replica.find(before.instance)!.isObsolete, true);
+  assert.equal(replica.find(before.instance)!.liveness.isObsolete, true);
   assert.deepEqual([cluster.nodes, changes], [1, []]);
 });
 

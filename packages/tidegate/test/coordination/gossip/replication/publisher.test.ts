@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { decodeDemand } from "../../../../src/coordination/gossip/counts/demand.ts";
+import { startWindows } from "../../../../src/coordination/gossip/replication/own-windows.ts";
 import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
 import { MAX_SENT_UNITS } from "../../../../src/coordination/gossip/wire/bytes.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
@@ -20,7 +21,7 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
   const publisher = new Publisher(rig.context, own, maxKeys);
   const allow = (units: number, key = rig.key) => {
     key.demand.isIdle = false;
-    publisher.startWindows(key, key.counted.policy!);
+    startWindows(rig.context, key, key.counted.policy!);
     key.demand.requested += Math.max(units, 0);
     key.units += units;
     if (units > 0)
@@ -99,7 +100,7 @@ test("if more keys changed than fit in a round, the hottest go first, and all ar
     round();
   }
   assert.ok(rounds > 0 && rounds < 60, `${rounds} rounds`);
-  publisher.publish(own.asOf + 1, Number.POSITIVE_INFINITY);
+  publisher.publishAll(own.asOf + 1);
   assert.equal(publisher.waiting, 0);
   for (const key of keys) assert.equal(key.own!.units, key.units);
 });
@@ -142,8 +143,8 @@ test("after a change of the number of limits, unsent units are sent", () => {
   allow(2);
   round();
   assert.notEqual(key.own, before);
-  assert.deepEqual([key.own!.units, key.own!.limits], [2, 2]);
-  assert.deepEqual([own.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
+  assert.deepEqual([key.own!.units, key.own!.limitCount], [2, 2]);
+  assert.deepEqual([own.log.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
 });
 
 test("a register is continued until it is closed or has expired, and the next one has the later units", () => {

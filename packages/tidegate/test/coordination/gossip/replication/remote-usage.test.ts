@@ -106,7 +106,7 @@ test("a sliding window counts all units of this window and the one before", () =
 test("before a state transfer, the total of a new register counts in a bucket only as far as it is in use", () => {
   const { add, other, remaining, steady } = createUsage([bucket]);
   const register = other(1, { units: 1_000_000, levels: new Uint8Array([60]) });
-  register.node.asOf = Number.NEGATIVE_INFINITY;
+  Object.assign(register.node, { asOf: Number.NEGATIVE_INFINITY });
   register.updatedAt = steady() - 6_000_000;
   add(register, from(0, { isInitial: true }));
   assert.equal(remaining(), 50, "60 then, and 10 are back");
@@ -122,7 +122,8 @@ test("late units count in a bucket as far as they cannot have returned, and in f
   for (const { level, unreachableMs, left } of cases) {
     const { add, other, remaining, steady } = createUsage([bucket]);
     const register = other(1, { units: 80, levels: new Uint8Array([level]) });
-    Object.assign(register.node, { isUnreachable: true, asOf: steady() - 1_000 * unreachableMs });
+    Object.assign(register.node.liveness, { isUnreachable: true });
+    Object.assign(register.node, { asOf: steady() - 1_000 * unreachableMs });
     add(register, from(0));
     assert.equal(remaining(), left);
   }
@@ -141,7 +142,7 @@ test("if limits are split by weights, a region counts only its own allowed reque
     regions: { "": 1 },
   });
   const register = other(1, { units: 30 });
-  register.node.region = "us";
+  Object.assign(register.node, { region: "us" });
   add(register, from(0));
   assert.equal(remaining(), 100);
 });

@@ -5,11 +5,12 @@ import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
+import type { Register } from "../../../../src/coordination/gossip/counts/counted-key.ts";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
-import { NodeState, type Register } from "../../../../src/coordination/gossip/counts/register.ts";
+import { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
 import { Replica } from "../../../../src/coordination/gossip/replication/replica.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
-import { MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { headerOf, readInto } from "../messages.ts";
 
@@ -59,7 +60,7 @@ class Node {
   writeDeltas(versions: ReadonlyMap<string, number>, maxBytes: number): Uint8Array {
     const writer = new MessageWriter(new ByteWriter(), headerOf({ kind: "push" }), 0, maxBytes);
     writer.digest([...this.replica.nodes()]);
-    this.replica.writeDeltas(writer, versions, () => true);
+    this.replica.writeDeltas(writer, versions);
     return writer.bytes.slice();
   }
 

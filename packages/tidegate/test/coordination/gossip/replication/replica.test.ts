@@ -5,13 +5,13 @@ import assert from "node:assert/strict";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
-import type { NodeState } from "../../../../src/coordination/gossip/counts/register.ts";
+import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
 import {
   type PreviousCount,
   Replica,
 } from "../../../../src/coordination/gossip/replication/replica.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
-import { MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import {
   headerOf,
@@ -63,7 +63,7 @@ test("a log returns the names and registers that changed after a version, in ord
     3,
     "up to the last visited register",
   );
-  node.removeBetween(3, 4, () => true);
+  node.log.removeBetween(3, 4, () => true);
   assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 2], to: 5 });
 });
 
@@ -160,7 +160,7 @@ test("a relay with older values of a register changes nothing, also before its l
 function digestOf(node: NodeState): Uint8Array {
   const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_000);
   writer.digest([node]);
-  writer.end(false);
+  writer.end();
   return writer.bytes.slice();
 }
 
@@ -191,7 +191,7 @@ test("a node lacks counts if writes after its version were compacted", () => {
     receive(messageOf([[node, 0]]));
     Object.assign(node, { version: 5, loggedAfter });
     receive(messageOf([[node, 2]]));
-    assert.deepEqual([replica.lacksCounts, copy().loggedAfter], [lacksCounts, loggedAfter]);
+    assert.deepEqual([replica.catchUp.lacksCounts, copy().loggedAfter], [lacksCounts, loggedAfter]);
   }
 });
 
@@ -215,10 +215,10 @@ test("a node closes its registers if a peer has a higher version or low watermar
     const { own } = replica;
     own.recordWrite(keys.addOwn(own, keys.findOrAdd("api", "k"), 1), 2);
     receive(digestOf(Object.assign(nodeStateOf(B), { version: 2 })));
-    assert.equal(own.size, 1);
+    assert.equal(own.log.size, 1);
     receive(digestOf(Object.assign(nodeStateOf(B), fields)));
     assert.deepEqual(
-      [own.size, own.version, own.lowWatermark],
+      [own.log.size, own.version, own.lowWatermark],
       [0, fields.version + 1, fields.version + 1],
     );
   }
@@ -233,7 +233,7 @@ test("the age of the state is never less than its writer can prove", () => {
   const digestOf = (version: number, ageUs: number) => {
     const writer = new MessageWriter(new ByteWriter(), headerOf(), ageUs, 1_000);
     writer.digest([Object.assign(nodeStateOf(A), { version })]);
-    writer.end(false);
+    writer.end();
     return writer.bytes.slice();
   };
   receive(digestOf(1, 1_000_000), 10_000_000, 9_500_000);
@@ -254,7 +254,7 @@ test("the number of instances is bounded: stopped ones make room", () => {
     receive(messageOf([[node, 0]]));
     const copy = replica.find(node.instance)!;
     copy.asOf = 0;
-    copy.isObsolete = true;
+    copy.liveness.isObsolete = true;
   }
   const copy = [...replica.nodes()];
   assert.equal(copy.length, 2_048);
@@ -279,7 +279,7 @@ test("small messages receive turns between the nodes, so that all are sent event
     const versions = new Map(
       [...other.nodes()].map(({ instance, version }) => [instance, version]),
     );
-    isComplete = replica.writeDeltas(writer, versions, () => true);
+    isComplete = replica.writeDeltas(writer, versions).isComplete;
     assert.ok(writer.bytes.length < 2_048);
     const read = readMessage(writer.bytes.slice());
     assert.equal(read.isTruncated, !isComplete);

@@ -6,7 +6,7 @@ import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { RequestQueue } from "../../../../src/coordination/gossip/replication/request-queue.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
-import { MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
@@ -211,7 +211,7 @@ async function createAnswering() {
     const asking = nodeStateOf(instance, address);
     asking.version = version;
     writer.digest([asking]);
-    writer.end(false);
+    writer.end();
     sent = [];
     cluster.deliver("node-0", writer.bytes);
     const headers = sent.map((message) => readMessage(message).header!);

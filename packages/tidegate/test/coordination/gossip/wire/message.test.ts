@@ -4,13 +4,14 @@
 import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
-import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
+import { CountedKey } from "../../../../src/coordination/gossip/counts/counted-key.ts";
 import {
   ByteWriter,
   MAX_SENT_UNITS,
   MalformedMessage,
 } from "../../../../src/coordination/gossip/wire/bytes.ts";
-import { MAX_VERSION, MessageWriter } from "../../../../src/coordination/gossip/wire/message.ts";
+import { MAX_VERSION } from "../../../../src/coordination/gossip/wire/layout.ts";
+import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage, versionOf } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "../messages.ts";
 
@@ -34,7 +35,7 @@ test("a header and a digest survive encoding", () => {
   const never = nodeStateOf(one);
   never.asOf = Number.NEGATIVE_INFINITY;
   writer.digest([node, never]);
-  writer.end(true);
+  writer.end({ isTruncated: true });
   const read = readMessage(writer.bytes);
   assert.deepEqual(read.header, header);
   assert.equal(read.isTruncated, true);
@@ -159,7 +160,7 @@ test("registers that do not fit are sent in the next message", () => {
     writer.digest(Array.from({ length: 100 }, () => node));
     const before = writer.bytes.length;
     const isComplete = writer.delta(node, from, () => true) === node.version;
-    writer.end(false);
+    writer.end();
     assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
     const [delta] = readMessage(writer.bytes).deltas;
     assert.equal(delta!.isComplete, isComplete);

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
-import type { NodeState, Register } from "../../../../src/coordination/gossip/counts/register.ts";
-import { CountedKey } from "../../../../src/coordination/gossip/counts/register.ts";
+import type { Register } from "../../../../src/coordination/gossip/counts/counted-key.ts";
+import { CountedKey } from "../../../../src/coordination/gossip/counts/counted-key.ts";
+import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
 import { nodeStateOf } from "../messages.ts";
 
 /** Events of a register: it is written or removed; or all registers up to its last write are closed. */
@@ -50,15 +51,15 @@ test("the log returns all current registers in order, and finds them, for random
         }
         const last = open.get(place)?.version ?? 0;
         const after = what === "drop" ? last - 1 : 0;
-        node.removeBetween(after, last, () => true);
+        node.log.removeBetween(after, last, () => true);
         for (const [at, { version }] of open)
           if (version > after && version <= last) open.delete(at);
       }
       for (const from of [0, Math.floor(node.version / 2), node.version - 3, node.version]) {
         assert.deepEqual(handedOut(node, from), expected([...open.values()], from));
       }
-      for (const register of open.values()) assert.equal(node.findRegister(register.id), register);
-      assert.equal(node.size, open.size);
+      for (const register of open.values()) assert.equal(node.log.find(register.id), register);
+      assert.equal(node.log.size, open.size);
     }),
     { numRuns: 200 },
   );

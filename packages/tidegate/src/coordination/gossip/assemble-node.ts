@@ -1,0 +1,193 @@
+// Creates the parts of a gossiping node, and connects them. docs/gossip-model.md explains their roles.
+
+import type { GossipContext } from "../../ports/gossip-context.ts";
+import type { GossipStatus, Warning } from "../../ports/telemetry.ts";
+import { Allowance } from "./allowance/allowance.ts";
+import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
+import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
+import { CountedKeys } from "./counts/counted-keys.ts";
+import type { CountingStore } from "./counts/counting-store.ts";
+import { Credit } from "./counts/credit.ts";
+import { createClusterView, type NodeContext } from "./counts/node-context.ts";
+import { NodeState } from "./counts/node-state.ts";
+import { HORIZON, OVER_LIMIT, RETENTION, spanUs, UNREACHABLE_AFTER } from "./counts/spans.ts";
+import type { CheckedGossip } from "./gossip-options.ts";
+import { Gossiper } from "./gossiper.ts";
+import { Joining } from "./membership/joining.ts";
+import { Peers } from "./membership/peers.ts";
+import { Compactor } from "./replication/compactor.ts";
+import { Publisher } from "./replication/publisher.ts";
+import { RemoteUsage } from "./replication/remote-usage.ts";
+import { Replica } from "./replication/replica.ts";
+import { Resets } from "./replication/resets.ts";
+import { KeyStates } from "./state-transfer/key-states.ts";
+import { PageServer } from "./state-transfer/page-server.ts";
+import { SavedGossip } from "./state-transfer/saved-gossip.ts";
+import { StateTransfer } from "./state-transfer/state-transfer.ts";
+import { withSignatures } from "./wire/signed-transport.ts";
+
+export interface GossipingOptions extends Omit<GossipContext, "policies">, LimitLookup {
+  readonly gossip: CheckedGossip;
+  readonly store: CountingStore;
+  /** Identifies this run of the node, in 16 hexadecimal digits. */
+  readonly instance: string;
+  /** The memory limit of the store, including gossip's own records. */
+  readonly maxBytes: number;
+}
+
+/** The parts that the calls of a limiter need. */
+export interface GossipNode {
+  readonly context: NodeContext;
+  readonly policies: KeyPolicies;
+  readonly allowance: Allowance;
+  readonly credit: Credit;
+  readonly resets: Resets;
+  readonly joining: Joining;
+  readonly gossiper: Gossiper;
+  /** Undefined unless the counts are saved in files. */
+  readonly saved: SavedGossip | undefined;
+  readonly status: () => GossipStatus;
+}
+
+/** A round publishes at most the keys that fill this many messages, so that the peers can keep up. */
+const MESSAGES_PER_ROUND = 4;
+const MIN_BYTES_PER_KEY = 8;
+
+/** Loads the saved counts, if there are any. Call `gossiper.open()` to start the node. */
+export function assembleNode(options: GossipingOptions): GossipNode {
+  const { gossip, telemetry, timer, clock } = options;
+  const warn = (warning: Warning) => telemetry?.onWarning?.(warning);
+
+  const counting = assembleCounting(options);
+  const { context, policies, usage, replica, publisher, compactor, resets } = counting;
+  const peers = createPeers(options, context, replica);
+
+  const states = new KeyStates(context, replica);
+  const stateTransfer = new StateTransfer(context, { replica, peers, states, warn });
+  let saved: SavedGossip | undefined;
+  if (options.save !== undefined) {
+    saved = new SavedGossip(context, { replica, states, stateTransfer, clock, warn });
+    saved.load(options.save(saved));
+  }
+
+  const joining = new Joining(context, {
+    replica,
+    peers,
+    transport: gossip.transport,
+    hasMerged: (address) => stateTransfer.hasMerged(address),
+  });
+  const gossiper = new Gossiper(context, {
+    gossip,
+    timer,
+    replica,
+    peers,
+    joining,
+    publisher,
+    usage,
+    stateTransfer,
+    pageServer: new PageServer(context, replica, states),
+    transport: withSignatures(gossip, telemetry),
+    afterRound: () => {
+      sweepKeys(context);
+      evictKeys(context, telemetry);
+      compactor.run(peers.addresses());
+    },
+  });
+
+  return {
+    context,
+    policies,
+    allowance: new Allowance(context, (key) => gossiper.reportEarly(key)),
+    credit: new Credit(context, options.maxBytes),
+    resets,
+    joining,
+    gossiper,
+    saved,
+    status: () => readStatus(counting, peers, joining),
+  };
+}
+
+type Counting = ReturnType<typeof assembleCounting>;
+
+/** Creates the parts that keep the counts. They depend on each other, so two callbacks refer to later parts. */
+function assembleCounting(options: GossipingOptions) {
+  const { gossip, instance, region, telemetry } = options;
+
+  const context: NodeContext = createContext(options, (key) => policies.resolve(key));
+  const usage = new RemoteUsage(context, telemetry);
+  const policies = new KeyPolicies(options, usage);
+
+  // A digest leaves out nodes with the version 0. So start at 1, and the peers find this node before its first write.
+  const ownNode = new NodeState(instance, { address: gossip.transport.address, region });
+  ownNode.bumpVersion();
+  const replica: Replica = new Replica(ownNode, context.keys, (register, previous) => {
+    const isReset = resets.receive(register, previous);
+    return usage.add(register, previous, isReset);
+  });
+  replica.enterPhase("empty");
+
+  const maxKeys = Math.floor((MESSAGES_PER_ROUND * gossip.maxMessageBytes) / MIN_BYTES_PER_KEY);
+  const publisher = new Publisher(context, ownNode, maxKeys);
+  const compactor = new Compactor(context, replica);
+  const resets = new Resets(context, { replica, publisher, compactor });
+
+  return { context, policies, usage, replica, publisher, compactor, resets };
+}
+
+function createContext(options: GossipingOptions, policyOf: NodeContext["policyOf"]): NodeContext {
+  const { gossip, store, clock, random, region } = options;
+  return {
+    store,
+    keys: new CountedKeys(options.maxBytes, store.keys.usage),
+    random,
+    region,
+    cluster: createClusterView(),
+    policyOf,
+    basePolicyOf: (policy) => options.policyOf(policy),
+    wall: () => clock.now(),
+    steady: () => clock.steady(),
+    intervalUs: 1_000 * gossip.intervalMs,
+    horizonUs: spanUs(HORIZON, gossip.intervalMs),
+    overUs: spanUs(OVER_LIMIT, gossip.intervalMs),
+    retentionUs: spanUs(RETENTION, gossip.regionIntervalMs),
+  };
+}
+
+function createPeers(options: GossipingOptions, context: NodeContext, replica: Replica): Peers {
+  const { gossip, telemetry } = options;
+  return new Peers(
+    {
+      replica,
+      cluster: context.cluster,
+      members: () => gossip.transport.members(),
+      changed: (change) => telemetry?.peerChanged?.(change),
+      unreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.intervalMs),
+      farUnreachableAfterUs: spanUs(UNREACHABLE_AFTER, gossip.regionIntervalMs),
+    },
+    context.steady(),
+  );
+}
+
+function readStatus(counting: Counting, peers: Peers, joining: Joining): GossipStatus {
+  const { context, replica, publisher, usage } = counting;
+  const { address, instance, region } = replica.own;
+  const { cluster, keys, store } = context;
+  const now = context.steady();
+  return {
+    address,
+    instance,
+    region,
+    joined: cluster.hasJoined,
+    joinTimedOut: joining.hasTimedOut,
+    slowPeers: joining.slowPeers,
+    lacksCounts: replica.catchUp.lacksCounts,
+    peers: peers.all(now),
+    rounds: cluster.round,
+    lagMs: Math.round(peers.lagUs(now) / 1_000),
+    keys: Math.max(store.size, keys.size),
+    recentKeys: keys.size,
+    keysWaiting: publisher.waiting,
+    forgivenUnits: usage.forgivenUnits,
+    debts: () => sumDebts(context),
+  };
+}

@@ -1,0 +1,105 @@
+// This node's copy of the writes of one instance, which is one run of a node from start to stop.
+//
+// An instance writes registers, its running totals for each key, and numbers all writes with one rising version. A
+// version stands for all writes up to it, so one number shows which writes a peer lacks. Old registers are compacted:
+// they are removed once all nodes have counted their units.
+//
+//   0 ─── compacted ─── lowWatermark ─── perhaps missing ─── loggedAfter ─── in the log ─── version
+//
+// All times are in microseconds of this node's steady clock.
+
+import type { CountedKey, Register } from "./counted-key.ts";
+import { RegisterOf, type Writer } from "./register.ts";
+import { WindowPacker } from "./window-counts.ts";
+import { WriteLog } from "./write-log.ts";
+
+/** The verdict of failure detection. Only `Peers` writes it. */
+export interface Liveness {
+  /** Whether our copy of the node's counts is too old. */
+  isUnreachable: boolean;
+  /** Whether the node has left, or has restarted as another instance. */
+  isObsolete: boolean;
+}
+
+/** `Replica` holds one for each instance, including its own, and updates them from messages and saved files. */
+export class NodeState implements Writer {
+  /** Identifies this run in 16 hexadecimal digits. A restarted node has a new one. */
+  readonly instance: string;
+  readonly address: string;
+  readonly region: string;
+  readonly liveness: Liveness = { isUnreachable: true, isObsolete: false };
+  readonly log = new WriteLog();
+  readonly windowPacker = new WindowPacker();
+
+  /** All writes up to this version have arrived, or a later write has replaced them. */
+  version = 0;
+  /** Registers whose last write is not after this version are closed: compacted, and never written again. */
+  lowWatermark = 0;
+  /** Writes up to this version may be missing from the log, because this node or a relay has compacted them. */
+  loggedAfter = 0;
+  /**
+   * Until `version` reaches this one, a truncated message may have left out newer writes. A busy register may then look
+   * idle, so a peer's low watermark must not be applied yet.
+   */
+  consistentFrom = 0;
+
+  /** Our copy was complete at this time. Later writes may be missing. */
+  asOf = Number.NEGATIVE_INFINITY;
+  /** That node had received all counts that its peers had published by this time. */
+  knownAsOf = Number.NEGATIVE_INFINITY;
+  /** The `asOf` of an earlier run at the same address, if there was one. */
+  startedAfter = Number.NEGATIVE_INFINITY;
+
+  /** Whether the node has announced that it stops. */
+  hasLeft = false;
+  /** Whether the node ended long ago, and was already removed here once. Its registers must not count again. */
+  isForgotten = false;
+
+  constructor(instance: string, { address = "", region = "" } = {}) {
+    this.instance = instance;
+    this.address = address;
+    this.region = region;
+  }
+
+  /** Creates a register. Record its first write next. */
+  addRegister(id: number, key: CountedKey, limitCount: number): Register {
+    this.log.countNewRegister();
+    return new RegisterOf(this, id, key, limitCount);
+  }
+
+  /** @param version must be the highest so far. */
+  recordWrite(register: Register, version: number): void {
+    register.version = Math.max(version, register.version);
+    register.key.markUnsaved();
+    this.version = version;
+    this.log.append(register, version);
+  }
+
+  /** Uses up a version without a write, so that anti-entropy carries a change such as `hasLeft` to the peers. */
+  bumpVersion(): void {
+    this.version += 1;
+  }
+
+  /**
+   * Passes the registers written after a version to `visit`, in order, until it returns false.
+   * @returns the version up to which all registers were accepted.
+   */
+  visitAfter(after: number, visit: (register: Register, version: number) => boolean): number {
+    return this.log.visitAfter(after, visit) ?? this.version;
+  }
+
+  /**
+   * Raises the low watermark, and removes the registers below it. All writes up to it must have arrived.
+   * @param release detaches a register from its key.
+   */
+  compact(lowWatermark: number, release: (register: Register) => void): void {
+    if (lowWatermark <= this.lowWatermark) return;
+
+    this.log.removeBetween(this.lowWatermark, lowWatermark, (register) => {
+      release(register);
+      return true;
+    });
+    this.lowWatermark = lowWatermark;
+    this.loggedAfter = Math.max(lowWatermark, this.loggedAfter);
+  }
+}

@@ -1,0 +1,178 @@
+// Puts the states of keys that come from a peer or a saved file into the store.
+//
+// Traffic goes on during a state transfer, so the sender and this node may have different versions of a key's
+// registers, the running totals of each node. Each state therefore names the totals that it includes, and we correct it
+// by the differences. If a state is "47, including A: 2" and we have A: 3, we store 48. The store then has exactly the
+// units of our own registers, beside those whose registers the sender has already removed (compacted).
+
+import { shiftCalendarWindow } from "../../../algorithms/calendar-window/arithmetic.ts";
+import {
+  type CompiledLimit,
+  followClock,
+  windowEnd,
+  windowStart,
+} from "../../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../../algorithms/limits.ts";
+import { mapLimits, type State } from "../../../algorithms/state/state.ts";
+import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";
+import { isWindow } from "../counts/availability.ts";
+import { type Register, registersOf } from "../counts/counted-key.ts";
+import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
+import { type Cut, type Total, unitsAfter } from "../counts/cut.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import {
+  addRemoteUnits,
+  assignToWindows,
+  type Charge,
+  chargeOfPresent,
+  createRemoteUnits,
+  type Moment,
+  type RemoteUnits,
+} from "../counts/remote-units.ts";
+import type { ReceivedMessage, Replica } from "../replication/replica.ts";
+import { emptyCount, type KeyState } from "../wire/state-page.ts";
+
+export interface ApplyOptions {
+  readonly replica: Replica;
+  /** The message with the states. Its digest shows which writes the sender had. */
+  readonly sender: Pick<ReceivedMessage, "digest" | "versions">;
+  /** Whether the states replace ours. Otherwise each key gets the higher of the two counts. */
+  readonly replaces: boolean;
+  /** How far our wall clock is ahead of the sender's. */
+  readonly clockOffsetUs: number;
+}
+
+/** Whether some state was higher than ours, and whether some was lower. States that replace ours are not compared. */
+export interface Differences {
+  readonly hasHigher: boolean;
+  readonly hasLower: boolean;
+}
+
+/** The values that all states of one call share. */
+interface Batch extends ApplyOptions {
+  readonly context: NodeContext;
+  readonly moment: Moment;
+  /** Reused for each charge. */
+  readonly pending: RemoteUnits;
+}
+
+/** The counts in `states` are modified. */
+export function applyStates(
+  context: NodeContext,
+  states: readonly KeyState[],
+  options: ApplyOptions,
+): Differences {
+  const { store, steady } = context;
+  const now = store.now();
+  const moment = { now, steadyNow: steady() };
+  const batch = { ...options, context, moment, pending: createRemoteUnits(MAX_LIMITS) };
+  const differences = { hasHigher: false, hasLower: false };
+
+  for (const state of states) {
+    const { policy, key } = state;
+    if (state.count !== undefined && options.clockOffsetUs !== 0) {
+      shiftTimes(state.count, options.clockOffsetUs);
+    }
+
+    // A key that is unused on the sender counts as empty, under our limits.
+    const ourCount = store.countOf(policy, key, now);
+    const theirCount = state.count ?? (ourCount ? emptyCount(ourCount.limits) : undefined);
+    if (theirCount === undefined) continue;
+
+    const corrected = correctCount(state, theirCount, batch);
+    if (options.replaces || ourCount === undefined) {
+      store.setCount(policy, key, corrected, now);
+    } else {
+      const difference = raiseTo(ourCount.limits, stateOfCount(ourCount, now), corrected);
+      differences.hasHigher ||= difference > 0;
+      differences.hasLower ||= difference < 0;
+    }
+  }
+  return differences;
+}
+
+/** Converts a count from the sender's registers to ours. */
+function correctCount(state: KeyState, count: KeyCount, batch: Batch): KeyCount {
+  const counted = batch.context.keys.find(state.policy, state.key);
+  // Only the units after this cut, the result of all resets of the key, count.
+  const cut = counted?.cleared;
+  const pairs = registersOf(counted).map((register) => {
+    return { register, included: findIncludedTotal(register, state, batch) };
+  });
+
+  // If the sender lacks a reset, its count is useless. We start from 0, and add our registers.
+  const lacksReset = pairs.some(({ register: { reset }, included }) => {
+    return reset !== undefined && reset.version > (included?.version ?? 0);
+  });
+  const corrected = lacksReset ? emptyCount(count.limits) : count;
+
+  const charges = pairs.map(({ register, included }): Charge => {
+    const { instance } = register.node;
+    const alreadyCounted = included && !lacksReset ? unitsAfter(cut, instance, included) : 0;
+    return { source: register, units: unitsAfter(cut, instance, register) - alreadyCounted };
+  });
+  const ownUnpublished = counted?.active?.unpublished ?? 0;
+  const stillToCome = lacksReset ? 0 : sumUnitsStillToCome(state, cut, batch);
+  charges.push(chargeOfPresent(ownUnpublished - stillToCome));
+
+  // Refunds come last, because a count stops at 0.
+  charges.sort((first, second) => second.units - first.units);
+  for (const { source, units } of charges) {
+    if (units === 0) continue;
+    assignToWindows(count.limits, source, units, batch.moment, batch.pending);
+    addRemoteUnits(count.limits, stateOfCount(corrected, batch.moment.now), batch.pending);
+  }
+  return corrected;
+}
+
+/** Returns the total of one of our registers that a state includes; undefined if the sender never had the register. */
+function findIncludedTotal(
+  register: Register,
+  state: KeyState,
+  { sender }: Batch,
+): Total | undefined {
+  const { instance } = register.node;
+  const listed = state.registers.find(({ id, node }) => {
+    return id === register.id && sender.digest[node]?.instance === instance;
+  });
+  if (listed !== undefined) return listed;
+
+  // If the sender had the register but lists it no more, it has compacted it. Its count then includes all of it.
+  const wasCompacted = register.id <= (sender.versions.get(instance) ?? 0);
+  return wasCompacted ? register : undefined;
+}
+
+/** Returns the units of a state that will reach us later in registers. They are subtracted, so that they count once. */
+function sumUnitsStillToCome(
+  state: KeyState,
+  cut: Cut | undefined,
+  { sender, replica }: Batch,
+): number {
+  let units = state.unpublished;
+  for (const included of state.registers) {
+    const instance = sender.digest[included.node]?.instance ?? "";
+    if (included.id > replica.versionOf(instance)) {
+      units += unitsAfter(cut, instance, included);
+    }
+  }
+  return units;
+}
+
+/** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
+function shiftTimes(count: KeyCount, us: number): void {
+  mapLimits(count.limits, stateOfCount(count, 0), (limit, state) => {
+    if (!isWindow(limit)) {
+      followClock(limit, state, { us, from: 0, undoneTo: 0 });
+    } else if (Math.abs(us) > limit.windowUs / 2) {
+      moveWindow(limit, state, us);
+    }
+  });
+}
+
+function moveWindow(limit: CompiledLimit, state: State, us: number): void {
+  const middle = Math.floor((startOfCount(state) + windowEnd(limit, state)) / 2) + us;
+  moveCount(state, windowStart(limit, middle));
+  if (limit.algorithm === "calendar-window") {
+    shiftCalendarWindow(limit, state, us);
+  }
+}
