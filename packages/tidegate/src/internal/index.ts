@@ -1,34 +1,22 @@
-// The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
-// API, and may change in any release.
+// The entry point "tidegate/internal": the library's machinery, for the packages that build something like a limiter
+// from it. It is no public API, and may change in any release. Export only what the sources of another package import.
 
-export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
+// The client implements the same Limiter over HTTP. So it validates requests, runs calls and combines decisions with
+// the code of the library.
+
 export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
-export { type DashboardHandle, dashboardHandleOf } from "../calls/dashboard-handle.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
-export type { PolicyEditor, PolicyEntries } from "../calls/requests/policy-entries.ts";
 export { Resender } from "../calls/reservations/resender.ts";
 export type { Reservations } from "../calls/reservations/reservations.ts";
 export { createReadAll } from "../calls/usage/read-all.ts";
 export { isReported } from "../calls/waiting/keeps-waiting.ts";
 export { JobScheduler } from "../calls/waiting/schedule.ts";
-export { Circuit } from "../coordination/central/breaker/circuit.ts";
-export { FailureAnswers } from "../coordination/central/fallback/failure-answers.ts";
-export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
-export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
-export { PendingCall } from "../coordination/central/queue/pending-call.ts";
-export type { Timing } from "../coordination/central/queue/tick-context.ts";
-export { Timeout } from "../coordination/central/queue/timeout.ts";
-export { validateGossip } from "../coordination/gossip/gossip-options.ts";
-export { shareStore } from "../coordination/share-store.ts";
 export { combineDecisions, withDegraded } from "../decisions/combine.ts";
 export { createUnlimited } from "../decisions/decision.ts";
-export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
 export { readBlockMs } from "../policy/block-duration.ts";
 export { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
-export { costOf, unitsOf } from "../policy/limit-set.ts";
-export type { Policy } from "../policy/policy.ts";
 export {
   fieldsOf,
   type QueueHints,
@@ -42,30 +30,22 @@ export {
   validateRequests,
   withoutId,
 } from "../policy/request.ts";
-export { partOfLimit } from "../policy/shares/share.ts";
-export type { GossipProtocol } from "../ports/gossip-context.ts";
-export {
-  type AnyStore,
-  unwrapGossip,
-  wrapGossip,
-  wrapStore,
-} from "../ports/handles.ts";
-export { nameOfPart } from "../ports/parts.ts";
-export type { Random } from "../ports/random.ts";
-export type { Scheduler } from "../ports/scheduler.ts";
-export {
-  countRosters,
-  type RemoteStore,
-  type RosterCounts,
-  type StoreLink,
-} from "../ports/shared-store.ts";
-export type { Command, Outcome, Part, PolicyStore } from "../ports/store.ts";
-export type {
-  GossipMessage,
-  GossipStatus,
-  Peer,
-  PeerChange,
-} from "../ports/telemetry.ts";
+
+// The client treats the service like a shared store: with queues, timeouts, circuit breakers and a fallback in memory.
+
+export { Circuit } from "../coordination/central/breaker/circuit.ts";
+export { FailureAnswers } from "../coordination/central/fallback/failure-answers.ts";
+export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
+export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
+export { PendingCall } from "../coordination/central/queue/pending-call.ts";
+export type { Timing } from "../coordination/central/queue/tick-context.ts";
+export { Timeout } from "../coordination/central/queue/timeout.ts";
+export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
+export type { PolicyStore } from "../ports/store.ts";
+export { InMemory } from "../stores/memory/memory-store.ts";
+
+// The client also needs the clock, the timers and the warnings of a limiter.
+
 export { type InternalTelemetry, reportCrossed, validateTelemetry } from "../ports/telemetry.ts";
 export { afterSteps, type Timer } from "../ports/timer.ts";
 export { guardTelemetry } from "../runtime/hooks.ts";
@@ -79,5 +59,31 @@ export {
 } from "../runtime/system.ts";
 export { createSystemClock } from "../runtime/system-clock.ts";
 export { SERVICE_MESSAGES, withWarnings } from "../runtime/warnings.ts";
-export { InMemory } from "../stores/memory/memory-store.ts";
+
+// The simulator runs real limiters on simulated stores and networks, and compares their counts with the limits.
+
+export { type CompiledLimit, isBucket } from "../algorithms/dispatch.ts";
+export { validateGossip } from "../coordination/gossip/gossip-options.ts";
+export { shareStore } from "../coordination/share-store.ts";
+export { costOf, unitsOf } from "../policy/limit-set.ts";
+export type { Policy } from "../policy/policy.ts";
+export { partOfLimit } from "../policy/shares/share.ts";
+export type { GossipProtocol } from "../ports/gossip-context.ts";
+export { unwrapGossip, wrapGossip, wrapStore } from "../ports/handles.ts";
+export { nameOfPart } from "../ports/parts.ts";
+export type { Random } from "../ports/random.ts";
+export type { Scheduler } from "../ports/scheduler.ts";
+export { countRosters, type RemoteStore, type RosterCounts } from "../ports/shared-store.ts";
+export type { Command, Outcome, Part } from "../ports/store.ts";
+
+// The dashboard's agent edits the policies of an application's limiter, and uses the Redis of its store.
+
+export { type DashboardHandle, dashboardHandleOf } from "../calls/dashboard-handle.ts";
+export type { PolicyEditor, PolicyEntries } from "../calls/requests/policy-entries.ts";
+export type { StoreLink } from "../ports/shared-store.ts";
 export { describeRedisFault } from "../stores/redis/faults.ts";
+
+// The service and its control plane import only types from here, so that they load none of the code above.
+
+export type { AnyStore } from "../ports/handles.ts";
+export type { GossipMessage, GossipStatus, Peer, PeerChange } from "../ports/telemetry.ts";

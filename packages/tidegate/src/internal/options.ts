@@ -1,5 +1,44 @@
-// The entry point "tidegate/internal/options": the checks of the library, for programs that read options from
-// elsewhere, such as a file. Errors name the path of the option, its value and the remedy.
+// The entry point "tidegate/internal/options": the library's rules for options, policies and requests. The schema, the
+// service, the control plane, the simulator and the client read these from files or from the network, and must accept
+// exactly what the library accepts. It loads no store and no limiter, and is no public API.
+
+// Errors that name the path of an option, its value and the remedy.
+
+export { type FieldPath, type FieldProblem, formatPath, reasonOf } from "../errors.ts";
+export { didYouMean, joinWords, optionError, unknownKey, unknownName } from "../options/options.ts";
+export { describeProblem, invalid, show, withPath } from "../options/problem.ts";
+export { redactText, redactUrl } from "../options/redact.ts";
+export { nearest } from "../options/spelling.ts";
+export { requestError } from "../policy/request.ts";
+
+// Single values: numbers, names, durations, URLs and credentials.
+
+export { type DurationBounds, parseDuration, validateDuration } from "../options/duration.ts";
+export {
+  MAX_UNITS,
+  NAME_PATTERN,
+  validateName,
+  validateNumber,
+  validateWord,
+} from "../options/options.ts";
+export { formatPeerAddress, isHostName, parsePeerAddress } from "../options/peer-address.ts";
+export { HAS_PLACEHOLDER, hasPlaceholder, rejectPlaceholder } from "../options/placeholder.ts";
+export { DEFAULT_KEY_PREFIX, parseRedisUrl, validateKeyPrefix } from "../options/redis-url.ts";
+export { asTrustAnchors } from "../options/trust-anchors.ts";
+
+// The IP address of a caller, as the service finds it behind proxies and turns it into a key.
+
+export { canonicalKey } from "../options/address-ranges.ts";
+export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../options/client-ip.ts";
+export {
+  forwardedAddress,
+  lacksClient,
+  proxyDeniedMessage,
+  type TrustedProxies,
+  validateProxyRange,
+} from "../options/trusted-proxies.ts";
+
+// Limits: their validation, their ids, and their description in words.
 
 export { hasTrait } from "../algorithms/algorithms.ts";
 export { keptCounts } from "../algorithms/changed-limits.ts";
@@ -11,57 +50,22 @@ export {
   describeLimit,
   formatNumber,
 } from "../algorithms/words.ts";
-export { isBlocked } from "../decisions/decision.ts";
-export { SOURCE_INDEX, SOURCES } from "../decisions/sources.ts";
-export { type FieldPath, type FieldProblem, formatPath, reasonOf } from "../errors.ts";
-export { canonicalKey } from "../options/address-ranges.ts";
-export {
-  addressKey,
-  DEFAULT_IPV6_PREFIX,
-  validateIpv6Prefix,
-} from "../options/client-ip.ts";
-export { type DurationBounds, parseDuration, validateDuration } from "../options/duration.ts";
-export {
-  didYouMean,
-  joinWords,
-  MAX_UNITS,
-  NAME_PATTERN,
-  optionError,
-  unknownKey,
-  unknownName,
-  validateName,
-  validateNumber,
-  validateWord,
-} from "../options/options.ts";
-export {
-  formatPeerAddress,
-  isHostName,
-  parsePeerAddress,
-} from "../options/peer-address.ts";
-export { HAS_PLACEHOLDER, hasPlaceholder, rejectPlaceholder } from "../options/placeholder.ts";
-export {
-  describeProblem,
-  invalid,
-  show,
-  withPath,
-} from "../options/problem.ts";
-export { redactText, redactUrl } from "../options/redact.ts";
-export {
-  DEFAULT_KEY_PREFIX,
-  parseRedisUrl,
-  validateKeyPrefix,
-} from "../options/redis-url.ts";
-export { nearest } from "../options/spelling.ts";
-export { asTrustAnchors } from "../options/trust-anchors.ts";
-export {
-  forwardedAddress,
-  lacksClient,
-  proxyDeniedMessage,
-  type TrustedProxies,
-  validateProxyRange,
-} from "../options/trusted-proxies.ts";
-export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
+
+// The keys and the other fields of requests, with their bounds.
+
 export { countedKey, ownCopy } from "../policy/counted-key.ts";
+export {
+  MAX_ID_LENGTH,
+  MAX_KEY_LENGTH,
+  MAX_LIST_REQUESTS,
+  type ReserveHints,
+  rejectBareNumber,
+  type WaiterHint,
+} from "../policy/request.ts";
+
+// Policies and overrides, which the control plane also changes at run time.
+
+export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
 export type { LimitSet } from "../policy/limit-set.ts";
 export {
   followId,
@@ -84,15 +88,11 @@ export {
   PARTITIONS,
   POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
-export {
-  MAX_ID_LENGTH,
-  MAX_KEY_LENGTH,
-  MAX_LIST_REQUESTS,
-  type ReserveHints,
-  rejectBareNumber,
-  requestError,
-  type WaiterHint,
-} from "../policy/request.ts";
 export { readShare } from "../policy/thresholds.ts";
+
+// The kinds of decisions, and the metrics that the service shares with "tidegate/opentelemetry".
+
+export { isBlocked } from "../decisions/decision.ts";
+export { SOURCE_INDEX, SOURCES } from "../decisions/sources.ts";
 export { type CountedFeature, type CounterName, listCounters } from "../ports/counters.ts";
 export { DEGRADED_MODES, REMAINING_BOUNDS } from "../ports/telemetry.ts";

@@ -1,4 +1,6 @@
-// The entry point "tidegate/internal/redis": a connection for the service's data beside the counts. No public API.
+// The entry point "tidegate/internal/redis". The service needs a connection for the data that it keeps beside the
+// counts, such as the log of changes, and its command `migrate` writes counts under the store's keys. This is a
+// separate entry point, so that a service without Redis does not load its code. It is no public API.
 
 import type { LoginOptions } from "../stores/redis/connection/connectors.ts";
 import { OwnConnection } from "../stores/redis/connection/own-connection.ts";

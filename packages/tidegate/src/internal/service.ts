@@ -1,5 +1,8 @@
-// The entry point "tidegate/internal/service": the parts of the library that each service needs. Unlike
-// "tidegate/internal", it loads no code of shared stores, so that a service in memory starts sooner. No public API.
+// The entry point "tidegate/internal/service": the parts of the library that the service and its control plane need
+// beyond the public Limiter. It is no public API. A few names are also in "tidegate/internal", but that entry point
+// loads the code of shared stores, and a service in memory starts sooner without it.
+
+// The steps of a limiter's calls, from which the service builds the calls of its protocols.
 
 export { contextOf } from "../calls/call-context.ts";
 export { countCheckSteps, withDefaultTimeout } from "../calls/default-timeout.ts";
@@ -9,11 +12,17 @@ export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
 export { rememberedChoice } from "../calls/usage/usage.ts";
 export { awaitPermit } from "../calls/waiting/permit-wait.ts";
-export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/response/denial-page.ts";
-export { resetSeconds } from "../middleware/core/response/reset-time.ts";
 export { looksLikePattern } from "../policy/exact-key.ts";
 export type { GrantName } from "../policy/grants/grant-table.ts";
 export { findRaised, type Grant } from "../policy/grants/granted-window.ts";
+
+// The answer to a denied request, so that it is the same as that of a middleware.
+
+export { denialPage, PAGE_HEADERS, wantsPage } from "../middleware/core/response/denial-page.ts";
+export { resetSeconds } from "../middleware/core/response/reset-time.ts";
+
+// The service wraps its memory store and its gossip, in order to save their counts.
+
 export type { SavedLines } from "../ports/gossip-context.ts";
 export { unwrapGossip, unwrapStore, wrapGossip, wrapStore } from "../ports/handles.ts";
 export { withSteady } from "../runtime/steady-clock.ts";
