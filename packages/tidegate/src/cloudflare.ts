@@ -34,7 +34,14 @@ export interface DurableObjectStoreOptions extends SharedStoreOptions {
   readonly objects?: number | undefined;
 }
 
-/** The object may be on another continent. A flood can make it time out, and must not be allowed for that. */
+const OPTION_NAMES = ["binding", "waitUntil", "objects", "cacheDenials"];
+const DEFAULT_OBJECTS = 16;
+const MAX_OBJECTS = 10_000;
+
+/**
+ * The timeout is long, because the object may be on another continent. A flood can still make it time out, so the
+ * fallback counts in memory instead of allowing everything.
+ */
 const DEFAULTS = { timeout: 500, onStoreFailure: "local" } as const;
 
 const MESSAGES = {
@@ -55,42 +62,42 @@ const MESSAGES = {
  * @experimental
  */
 export function durableObjectStore(options: DurableObjectStoreOptions): Store {
-  validateOptions("durableObjectStore", options, [
-    "binding",
-    "waitUntil",
-    "objects",
-    "cacheDenials",
-  ]);
-  const { binding, waitUntil, objects = 16 } = options;
+  validateOptions("durableObjectStore", options, OPTION_NAMES);
+  const { binding, waitUntil, objects = DEFAULT_OBJECTS, cacheDenials } = options;
   if (typeof binding?.getByName !== "function") {
     const remedy = "add the class TidegateCounts to durable_objects.bindings in the wrangler file";
     throw invalid({ path: ["binding"], expected: "a Durable Object namespace", remedy });
   }
-  if (typeof waitUntil !== "function")
+  if (typeof waitUntil !== "function") {
     throw optionError("waitUntil", 'the waitUntil function from "cloudflare:workers"', waitUntil);
-  positiveInteger("objects", objects, 10_000);
+  }
+  positiveInteger("objects", objects, MAX_OBJECTS);
+
   const remote = new DurableObjectStore(objects, (object, body) => {
-    const text = post(binding, object, body);
-    waitUntil(text.catch(() => undefined));
-    return text;
+    const response = post(binding, object, body);
+    // Without this, Cloudflare would cancel a call that is still in flight when the Worker has responded.
+    waitUntil(response.catch(() => undefined));
+    return response;
   });
-  const shared = shareStore(remote, {
-    defaults: DEFAULTS,
-    messages: MESSAGES,
-    cacheDenials: options.cacheDenials,
-  });
+  const shared = shareStore(remote, { defaults: DEFAULTS, messages: MESSAGES, cacheDenials });
+
+  // A microtask still runs within the same request, so no request has to wait for the work of another.
   const open = (context: StoreContext) =>
     shared.open({ ...context, scheduler: microtaskScheduler });
   return wrapStore({ ...shared, open }, options);
 }
 
+/** Sends a body to the object with this name, and returns the body of its response. */
 async function post(binding: ObjectBinding, name: string, body: string): Promise<string> {
-  const response = await binding
-    .getByName(name)
-    .fetch("http://tidegate/", { method: "POST", body });
+  // A stub ignores the URL, but requires one.
+  const stub = binding.getByName(name);
+  const response = await stub.fetch("http://tidegate/", { method: "POST", body });
   const text = await response.text();
-  if (response.ok) return text;
-  throw new Error(
-    `its status is ${response.status}; the binding must be for the class TidegateCounts`,
-  );
+
+  if (!response.ok) {
+    throw new Error(
+      `its status is ${response.status}; the binding must be for the class TidegateCounts`,
+    );
+  }
+  return text;
 }

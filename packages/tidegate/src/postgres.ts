@@ -24,6 +24,9 @@ export interface PostgresStoreOptions extends SharedStoreOptions {
   readonly table?: string | undefined;
 }
 
+/** PostgreSQL cuts names after 63 characters, and the name of the table's index has 8 more than its own. */
+const TABLE_NAME = /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/;
+
 const MESSAGES = {
   back: "PostgreSQL is available again: limits are enforced.",
   unavailable: (_node: string, reason: string | undefined) =>
@@ -41,6 +44,7 @@ const MESSAGES = {
  */
 export function postgresStore(options: PostgresStoreOptions): Store {
   const database = new PostgresDatabase(buildPoolConfig(options), validateTable(options.table));
+
   // The application's own queries can make its database unavailable. With "allow", a flood would keep it that way.
   const defaults = { timeout: database.timeoutMs, onStoreFailure: "local" } as const;
   const store = shareStore(new SqlStore(database), {
@@ -59,17 +63,15 @@ export function postgresStore(options: PostgresStoreOptions): Store {
  * console.log(postgresSchema());
  */
 export function postgresSchema(table?: string): string {
-  return `${new PostgresTable(validateTable(table)).definition().join(";\n")};`;
+  const statements = new PostgresTable(validateTable(table)).definition();
+  return `${statements.join(";\n")};`;
 }
 
+/** Validates the options, and returns those for the package pg. */
 function buildPoolConfig(options: PostgresStoreOptions): object {
-  for (const [name, value] of Object.entries({ options, ...options })) {
-    if (typeof Object(value).query !== "function") continue;
-    const wrong = "cannot be a pool or a client: the store opens its own connection";
-    const remedy = "pass a url; in tests with PGlite, leave out the store to count in memory";
-    throw invalid({ path: [name], wrong, remedy });
-  }
+  rejectClients(options);
   validateOptions("postgresStore", options, ["url", "config", "table", "cacheDenials"]);
+
   const { url, config } = options;
   if (IS_WORKER) {
     throw invalid({
@@ -78,45 +80,72 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
       remedy: 'use durableObjectStore from "tidegate/cloudflare"',
     });
   }
+
   if (config === undefined) return { connectionString: validateUrl(url) };
-  if (url !== undefined || typeof config !== "object" || config === null)
+  if (url !== undefined || typeof config !== "object" || config === null) {
     throw invalid({ path: ["config"], expected: "the options of a pg.Client, in place of url" });
+  }
+
   const { user, password, connectionString } = config as Record<string, unknown>;
   rejectPlaceholder(["config", "user"], user);
   rejectPlaceholder(["config", "password"], password);
   rejectPlaceholderInUrl(["config", "connectionString"], String(connectionString));
-  // The options of a Pool hide their password from a spread.
+
+  // If these are the options of a pg.Pool, their password is not enumerable, and the spread would lose it.
   return { ...config, password };
 }
 
-function rejectPlaceholderInUrl(field: FieldName, url: string): void {
-  const [, user = "", password = ""] = /\/\/([^:]*):?(.*)@/.exec(url) ?? [];
-  // Both may also be parameters. Unlike decodeURIComponent, this parser accepts a stray "%", as pg does.
-  const parts = new URLSearchParams(`user=${user}&password=${password}&${url.split("?")[1]}`);
-  for (const part of parts.values()) rejectPlaceholder(field, part);
+/** Other libraries take the application's pool, so users may try to pass one: as an option, or in place of all. */
+function rejectClients(options: PostgresStoreOptions): void {
+  for (const [name, value] of Object.entries({ options, ...options })) {
+    const isClient = typeof Object(value).query === "function";
+    if (!isClient) continue;
+
+    throw invalid({
+      path: [name],
+      wrong: "cannot be a pool or a client: the store opens its own connection",
+      remedy: "pass a url; in tests with PGlite, leave out the store to count in memory",
+    });
+  }
 }
 
 function validateUrl(url: unknown): string {
   const expected = "a URL such as postgres://user:password@host/database";
   if (typeof url !== "string" || url === "") throw optionError("url", expected, url);
   rejectPlaceholderInUrl("url", url);
-  // A Unix socket has no host.
-  if (/^postgres(ql)?:\/\//.test(url) && URL.canParse(url.replace("@/", "@host/"))) return url;
-  // The password of a malformed URL could be anywhere in it.
-  const got = `"${/^[a-z+]+:\/\//.exec(url) ?? ""}…"`;
+
+  // The URL of a Unix socket has no host. pg accepts that, but URL.canParse() does not.
+  const urlWithHost = url.replace("@/", "@host/");
+  if (/^postgres(ql)?:\/\//.test(url) && URL.canParse(urlWithHost)) return url;
+
+  // The password could be anywhere in a malformed URL, so the error shows only the scheme.
+  const scheme = /^[a-z+]+:\/\//.exec(url)?.[0] ?? "";
   throw invalid({
     path: ["url"],
     expected,
-    got,
+    got: `"${scheme}…"`,
     remedy: "use the direct URL of the database, and percent-encode its password",
   });
 }
 
+/** Rejects a URL whose user, password or parameters have a variable that no program has expanded. */
+function rejectPlaceholderInUrl(field: FieldName, url: string): void {
+  const [, user = "", password = ""] = /\/\/([^:]*):?(.*)@/.exec(url) ?? [];
+  const query = url.split("?")[1];
+
+  // This parser decodes all of them. Unlike decodeURIComponent, it accepts a stray "%", as pg does.
+  const parameters = new URLSearchParams(`user=${user}&password=${password}&${query}`);
+  for (const value of parameters.values()) {
+    rejectPlaceholder(field, value);
+  }
+}
+
 /** Returns the name with its schema. */
 function validateTable(table: unknown = "counts"): string {
-  if (typeof table === "string" && /^([a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,54}$/.test(table))
-    return table.includes(".") ? table : `tidegate.${table}`;
-  const expected =
-    'up to 55 lowercase letters, digits and _, with an optional schema, as in "app.limits"';
-  throw optionError("table", expected, table);
+  if (typeof table !== "string" || !TABLE_NAME.test(table)) {
+    const expected =
+      'up to 55 lowercase letters, digits and _, with an optional schema, as in "app.limits"';
+    throw optionError("table", expected, table);
+  }
+  return table.includes(".") ? table : `tidegate.${table}`;
 }

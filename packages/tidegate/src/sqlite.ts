@@ -29,30 +29,37 @@ export interface SqliteStoreOptions extends SharedStoreOptions {
  */
 export function sqliteStore(options: SqliteStoreOptions): Store {
   validateOptions("sqliteStore", options, ["directory", "cacheDenials"]);
-  const { directory } = options;
+  const path = resolveDirectory(options.directory);
+
+  const database = new SqliteDatabase(path, createWallClock());
+  const store = shareStore(new SqlStore(database), {
+    defaults: { timeout: database.timeoutMs },
+    messages: createOutageMessages(path),
+    cacheDenials: options.cacheDenials,
+  });
+  return wrapStore(store, options);
+}
+
+/** Validates the option, and returns its absolute path. The directory need not exist yet. */
+function resolveDirectory(directory: unknown): string {
   const expected = 'the path of a directory, such as "limits"';
-  if (typeof directory !== "string" || directory === "" || directory === ":memory:")
+  if (typeof directory !== "string" || directory === "" || directory === ":memory:") {
     throw optionError("directory", expected, directory);
+  }
+
   const path = resolve(directory);
-  if (existsSync(path) && !statSync(path).isDirectory())
-    throw optionError(
-      "directory",
-      expected,
-      directory,
-      "a file; the store creates a database of its own",
-    );
-  const messages = {
+  if (existsSync(path) && !statSync(path).isDirectory()) {
+    const remark = "a file; the store creates a database of its own";
+    throw optionError("directory", expected, directory, remark);
+  }
+  return path;
+}
+
+function createOutageMessages(path: string) {
+  return {
     back: `${path} is available again: limits are enforced.`,
     unavailable: (_node: string, reason: string | undefined) =>
       `Limits are not enforced as configured: ${path} is unavailable (${reason}). Meanwhile, each policy follows ` +
       "its onStoreFailure setting; the default allows all requests.",
   };
-  const database = new SqliteDatabase(path, createWallClock());
-  const defaults = { timeout: database.timeoutMs };
-  const store = shareStore(new SqlStore(database), {
-    defaults,
-    messages,
-    cacheDenials: options.cacheDenials,
-  });
-  return wrapStore(store, options);
 }

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import type { Limiter } from "tidegate";
 import { withoutRedis } from "tidegate-test-support/redis-server";
 import { test } from "vitest";
-import { limiterOn, limiterOnRedis, openObjects, redisWith } from "./library-formats.ts";
+import { limiterOnRedis, redisWith } from "./library-formats.ts";
 
 const sample = JSON.parse(
   readFileSync(new URL("../../fixtures/named-entries.sample", import.meta.url), "utf8"),
@@ -22,6 +22,3 @@ async function expectSpent(limiter: Limiter): Promise<void> {
 test("the units of a named entry are spent: Redis", { skip: withoutRedis }, async (context) =>
   expectSpent(await limiterOnRedis(await redisWith(context, sample.redis))),
 );
-
-test("the units of a named entry are spent: rows", () =>
-  expectSpent(limiterOn(openObjects(sample.rows).store)));

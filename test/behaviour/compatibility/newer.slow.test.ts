@@ -46,7 +46,7 @@ function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
 const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
 
 const NEWER_PAGES: [name: string, edit: Edit, message: RegExp][] = [
-  ["format", (page) => page.replace(/^\[2,/, "[3,"), /format is 3, not 2: another version/],
+  ["format", (page) => page.replace(/^\[3,/, "[4,"), /format is 4, not 3: another version/],
   ["kind of row", (page) => page.replace(/\["[kp]",/g, '["z",'), /kind "z" needs a newer version/],
   ["algorithm", (page) => page.replaceAll("fixed-window", "new"), /"new" needs a newer version/],
 ];

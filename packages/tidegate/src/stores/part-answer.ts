@@ -1,12 +1,16 @@
-// The answer for one part of a command, as numbers. The Redis script replies in this form, and records keep it: a
-// decision with its receipt would take five times the memory. Lua twin: append() in redis/lua/key-state.lua.
+// A store's answer for one part of a command, which is a cost for one key of one policy. This file turns such answers
+// into decisions, and packs them as numbers. The Redis script replies with these numbers, and the records of request
+// ids keep them, because a decision with its receipt would take five times the memory. Lua twin: append() in
+// redis/lua/key-state.lua.
 //
-// Format: the flags, then the numbers of the key's state. With DETAILS, the wait of the part and the rest of its block
-// follow, and for each limit its wait before the take, the units taken and their mark. Waits are in microseconds; -1
-// means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
-// With HAS_HOLD, one more number follows: if the cost was taken, the `at` of its hold; else the key's held units.
+//   always          the flags, and the numbers of the key's state
+//   with DETAILS    wait, blockedUs, and for each limit: its wait before the take, the units taken, and their mark
+//   with HAS_HOLD   the receipt's holdAt if the cost was taken, and else the key's held units
+//
+// Most answers need no DETAILS: nothing had to wait, each limit gave the whole cost, and the marks follow from the
+// state. A mark tells a limit which units a receipt stands for. Redis writes an infinite wait as -1.
 
-import { markOf } from "../algorithms/dispatch.ts";
+import { type CompiledLimit, markOf } from "../algorithms/dispatch.ts";
 import type { Receipt } from "../algorithms/state/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import { createHinted } from "../decisions/create-decision.ts";
@@ -15,7 +19,98 @@ import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
-/** Flags: the cost was taken; details follow; the part holds a permit; a number about holds follows; `isBehind`. */
+export interface PartAnswer {
+  readonly state: State;
+  /** Microseconds until the part is allowed. */
+  readonly wait: number;
+  /** The same for each limit. */
+  readonly waits: readonly number[];
+  /** Microseconds until the key's block ends. */
+  readonly blockedUs: number;
+  /** Describes the units taken, so that they can be given back. Undefined if nothing was taken. */
+  readonly receipt: Receipt | undefined;
+  /** Whether the part got a permit of a concurrency limit. */
+  readonly holdsPermit: boolean;
+  /** If the part has to wait: the units of its key that open reservations hold. Else 0. */
+  readonly held: number;
+  /** In the denial of a waiter: whether another limiter has an older one for this key. */
+  readonly isBehind?: boolean;
+}
+
+// From answers to decisions
+
+/** Returns the outcome of a command. Its main decision is that of the part with the longest wait. */
+export function buildOutcome(
+  parts: readonly Part[],
+  answers: readonly PartAnswer[],
+  at: number,
+  source: Source,
+): Outcome {
+  const decisions = new Array<StoreDecision>(parts.length);
+  const receipts = new Array<Receipt | undefined>(parts.length);
+  let mainIndex = 0;
+  let longestWait = 0;
+
+  for (let index = 0; index < parts.length; index += 1) {
+    const answer = answers[index]!;
+    const decision = buildDecision(parts[index]!, answer, source);
+    decisions[index] = decision;
+    receipts[index] = answer.receipt;
+
+    // If no retry can succeed, retryAfterMs is null, and the answer's wait is infinite.
+    const wait = decision.retryAfterMs ?? answer.wait;
+    if (wait > longestWait) {
+      mainIndex = index;
+      longestWait = wait;
+    }
+  }
+
+  const done = !receipts.includes(undefined);
+  return { decision: decisions[mainIndex]!, decisions, done, receipts, at };
+}
+
+/** Like buildOutcome(), for a command that took nothing. */
+export function buildUntakenOutcome(
+  parts: readonly Part[],
+  answers: readonly PartAnswer[],
+  { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },
+): Outcome {
+  const { decision, decisions } = buildOutcome(parts, answers, at, source);
+  return { decision, decisions, done, receipts: [], at };
+}
+
+function buildDecision(part: Part, answer: PartAnswer, source: Source): StoreDecision {
+  const { policy, key, cost } = part;
+  const { state, wait, waits, blockedUs, receipt, held, isBehind } = answer;
+  const verdict = { cost, wait, taken: receipt !== undefined, waits, blockedUs, source };
+  let decision: StoreDecision = createHinted(policy, key, state, verdict, held);
+
+  // This denial has started no block, but the next one may. So it must not be answered from a cache.
+  const mayStartBlock = policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait);
+  if (mayStartBlock) decision = { ...decision, mayStartBlock };
+  if (isBehind) decision = { ...decision, isBehind };
+  return decision;
+}
+
+/** Adds to each decision the thresholds that its key has crossed, from its usage before and after the command. */
+export function withCrossings(
+  outcome: Outcome,
+  parts: readonly Part[],
+  [before, after]: readonly [before: KeyLevels[], after: KeyLevels[]],
+  stateOf: (index: number) => State,
+): Outcome {
+  const decisions = parts.map((part, index) => {
+    const crossed = findCrossings(part, before[index]!, after[index]!, () => stateOf(index));
+    return withCrossed(outcome.decisions[index]!, crossed);
+  });
+
+  const mainIndex = outcome.decisions.indexOf(outcome.decision);
+  const decision = decisions[mainIndex] ?? outcome.decision;
+  return { ...outcome, decision, decisions, levels: after };
+}
+
+// Answers as numbers
+
 const TAKEN = 1;
 const DETAILS = 2;
 const HAS_PERMIT = 4;
@@ -28,50 +123,47 @@ export interface NumberReader {
   position: number;
 }
 
-export interface PartAnswer {
-  readonly state: State;
-  /** Microseconds until the part is allowed, and the same by limit. */
-  readonly wait: number;
-  readonly waits: readonly number[];
-  /** Microseconds until the key's block ends. */
-  readonly blockedUs: number;
-  /** Undefined if nothing was taken. */
-  readonly receipt: Receipt | undefined;
-  readonly holdsPermit: boolean;
-  /** If the part has a wait: the units of its key that are held. Else 0. */
-  readonly held: number;
-  /** See StoreDecision. */
-  readonly isBehind?: boolean;
-}
-
-export function next(reader: NumberReader): number {
-  reader.position += 1;
-  return reader.numbers[reader.position - 1]!;
-}
-
 /** Appends an answer to `numbers`. */
 export function writePart(numbers: number[], { limits, width }: Policy, answer: PartAnswer): void {
-  const { state, wait, waits, receipt } = answer;
-  const isUsual = (index: number) =>
-    waits[index] === 0 &&
-    (receipt === undefined ||
-      receipt.marks[index] === markOf(limits[index]!, stateOfLimit(limits, state, index)));
-  const hasDetails = wait > 0 || !limits.every((_, index) => isUsual(index));
-  const taken = receipt === undefined ? 0 : TAKEN;
+  const { state, waits, receipt } = answer;
+  const hasDetails = needsDetails(limits, answer);
   const hold = receipt?.holdAt ?? (answer.held || undefined);
-  const more = (hasDetails ? DETAILS : 0) + (hold === undefined ? 0 : HAS_HOLD);
-  numbers.push(
-    taken + more + (answer.holdsPermit ? HAS_PERMIT : 0) + (answer.isBehind ? BEHIND : 0),
-  );
-  for (let index = 0; index < width; index += 1) numbers.push(state.numbers[state.at + index]!);
-  if (hasDetails) numbers.push(wait, answer.blockedUs);
-  for (const index of hasDetails ? limits.keys() : []) {
-    numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
+
+  let flags = 0;
+  if (receipt !== undefined) flags |= TAKEN;
+  if (hasDetails) flags |= DETAILS;
+  if (answer.holdsPermit) flags |= HAS_PERMIT;
+  if (hold !== undefined) flags |= HAS_HOLD;
+  if (answer.isBehind) flags |= BEHIND;
+  numbers.push(flags);
+
+  for (let index = 0; index < width; index += 1) {
+    numbers.push(state.numbers[state.at + index]!);
+  }
+
+  if (hasDetails) {
+    numbers.push(answer.wait, answer.blockedUs);
+    for (const index of limits.keys()) {
+      numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
+    }
   }
   if (hold !== undefined) numbers.push(hold);
 }
 
-/** @param now the instant of the state. */
+function needsDetails(limits: readonly CompiledLimit[], answer: PartAnswer): boolean {
+  const { state, wait, waits, receipt } = answer;
+  if (wait > 0) return true;
+
+  return limits.some((_, index) => {
+    if (waits[index] !== 0) return true;
+    return receipt !== undefined && receipt.marks[index] !== impliedMark(limits, state, index);
+  });
+}
+
+/**
+ * Reads the next answer.
+ * @param now the instant of its state.
+ */
 export function readPart(
   reader: NumberReader,
   { limits, width }: Policy,
@@ -80,7 +172,10 @@ export function readPart(
 ): PartAnswer {
   const flags = next(reader);
   const state = briefState(width, now);
-  for (let index = 0; index < width; index += 1) state.numbers[state.at + index] = next(reader);
+  for (let index = 0; index < width; index += 1) {
+    state.numbers[state.at + index] = next(reader);
+  }
+
   const hasDetails = (flags & DETAILS) !== 0;
   const wait = hasDetails ? nextWait(reader) : 0;
   const blockedUs = hasDetails ? next(reader) : 0;
@@ -90,81 +185,34 @@ export function readPart(
   for (let index = 0; index < limits.length; index += 1) {
     waits[index] = hasDetails ? nextWait(reader) : 0;
     units[index] = hasDetails ? next(reader) : cost;
-    marks[index] = hasDetails
-      ? next(reader)
-      : markOf(limits[index]!, stateOfLimit(limits, state, index));
+    marks[index] = hasDetails ? next(reader) : impliedMark(limits, state, index);
   }
-  const holdAt = flags & HAS_HOLD ? next(reader) : undefined;
-  const taken = holdAt === undefined ? { cost, units, marks } : { cost, units, marks, holdAt };
-  const receipt = flags & TAKEN ? taken : undefined;
-  const held = receipt === undefined ? (holdAt ?? 0) : 0;
-  const [holdsPermit, isBehind] = [(flags & HAS_PERMIT) !== 0, (flags & BEHIND) !== 0];
+
+  const hold = flags & HAS_HOLD ? next(reader) : undefined;
+  let receipt: Receipt | undefined;
+  let held = 0;
+  if (flags & TAKEN) {
+    receipt = hold === undefined ? { cost, units, marks } : { cost, units, marks, holdAt: hold };
+  } else {
+    held = hold ?? 0;
+  }
+
+  const holdsPermit = (flags & HAS_PERMIT) !== 0;
+  const isBehind = (flags & BEHIND) !== 0;
   return { state, wait, waits, blockedUs, receipt, held, holdsPermit, isBehind };
+}
+
+function impliedMark(limits: readonly CompiledLimit[], keyState: State, index: number): number {
+  return markOf(limits[index]!, stateOfLimit(limits, keyState, index));
+}
+
+export function next(reader: NumberReader): number {
+  const number = reader.numbers[reader.position]!;
+  reader.position += 1;
+  return number;
 }
 
 function nextWait(reader: NumberReader): number {
   const wait = next(reader);
   return wait < 0 ? Number.POSITIVE_INFINITY : wait;
-}
-
-/** Returns the outcome of a command from the answers for its parts. */
-export function buildOutcome(
-  parts: readonly Part[],
-  answers: readonly PartAnswer[],
-  at: number,
-  source: Source,
-): Outcome {
-  const decisions = new Array<StoreDecision>(parts.length);
-  const receipts = new Array<Receipt | undefined>(parts.length);
-  let bound = 0;
-  let longest = 0;
-  for (let index = 0; index < parts.length; index += 1) {
-    const { policy, key, cost } = parts[index]!;
-    const { state, wait, waits, blockedUs, receipt, held, isBehind } = answers[index]!;
-    const taken = receipt !== undefined;
-    const verdict = { cost, wait, taken, waits, blockedUs, source };
-    const decision = createHinted(policy, key, state, verdict, held);
-    decisions[index] = decision;
-    if (policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait))
-      decisions[index] = { ...decision, mayStartBlock: true };
-    if (isBehind) decisions[index] = { ...decisions[index]!, isBehind };
-    receipts[index] = receipt;
-    const partWait = decision.retryAfterMs ?? wait;
-    if (partWait > longest) {
-      bound = index;
-      longest = partWait;
-    }
-  }
-  return {
-    decision: decisions[bound]!,
-    decisions,
-    done: !receipts.includes(undefined),
-    receipts,
-    at,
-  };
-}
-
-/** Adds the crossings of its parts to an outcome, from their levels before and after the command. */
-export function withCrossings(
-  outcome: Outcome,
-  parts: readonly Part[],
-  [before, levels]: readonly [before: KeyLevels[], after: KeyLevels[]],
-  stateOf: (index: number) => State,
-): Outcome {
-  const decisions = parts.map((part, at) => {
-    const crossed = findCrossings(part, before[at]!, levels[at]!, () => stateOf(at));
-    return withCrossed(outcome.decisions[at]!, crossed);
-  });
-  const decision = decisions[outcome.decisions.indexOf(outcome.decision)] ?? outcome.decision;
-  return { ...outcome, decision, decisions, levels };
-}
-
-/** Like buildOutcome(), for a command that took nothing. */
-export function buildUntakenOutcome(
-  parts: readonly Part[],
-  answers: readonly PartAnswer[],
-  { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },
-): Outcome {
-  const { decision, decisions } = buildOutcome(parts, answers, at, source);
-  return { decision, decisions, done, receipts: [], at };
 }

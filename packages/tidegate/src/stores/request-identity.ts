@@ -1,28 +1,39 @@
-// Identifies requests, so that every store detects an id that was reused for a different request.
+// Helps every store to handle request ids in the same way. An id is an idempotency key: the store records the answer
+// under it, and repeats that answer for a retry. To detect an id that was reused for a different request, the record
+// also has a string that identifies the request. Records outlast a process, so these strings are a stored format.
 
 import type { TidegateError } from "../errors.ts";
 import { invalid, show } from "../options/problem.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
 import type { HeldCommand, Part, TakeCommand } from "../ports/store.ts";
 
-/** Returns a string that identifies a request. The first policy and key are missing: they are in the record's name. */
+/**
+ * Returns a string that identifies a request. It leaves out the first policy and key, which are in the record's name.
+ * For example, a take of 3 units is "3", their refund is "-3", and a take with a second part is "3;org:4:acme:1".
+ * @param whole all parts of the call, if this store or shard gets only some of them.
+ */
 export function identifyRequest(
   kind: "take" | "give",
   parts: readonly Part[],
   whole: TakeCommand["whole"],
 ): string {
-  if (kind === "take" && parts.length === 1 && whole === undefined) return `${parts[0]!.cost}`;
-  const [first, ...others] = parts;
-  const all = whole === undefined ? "" : `/${listText(whole)}`;
-  return `${kind === "give" ? "-" : ""}${first!.cost}${others.map(textOf).join("")}${all}`;
+  const { cost } = parts[0]!;
+  // This is the usual request, and the shortcut spares it the lists below.
+  if (kind === "take" && parts.length === 1 && whole === undefined) return `${cost}`;
+
+  const sign = kind === "give" ? "-" : "";
+  const otherParts = parts.slice(1).map(identifyPart).join("");
+  const wholeCall = whole === undefined ? "" : `/${listText(whole)}`;
+  return `${sign}${cost}${otherParts}${wholeCall}`;
 }
 
 /** Returns a string that identifies parts in any order. */
 export function listText(parts: readonly Part[]): string {
-  return parts.map(textOf).sort().join("");
+  return parts.map(identifyPart).sort().join("");
 }
 
-function textOf({ policy, key, cost }: Part): string {
+/** A key may contain any character, so its length marks its end. */
+function identifyPart({ policy, key, cost }: Part): string {
   return `;${policy.name}:${key.length}:${key}:${cost}`;
 }
 
@@ -37,7 +48,8 @@ export function reusedId(id: string): TidegateError {
   return invalid({ path: ["id"], expected: "unique to one request", got }, "INVALID_REQUEST");
 }
 
-/** Whether a command must look for records. Permits alone have no estimate to settle. */
+/** Whether a command must look for records. A settlement under concurrency limits alone has no estimate to correct. */
 export function needsRecords({ kind, parts, hasNoRecord }: HeldCommand): boolean {
-  return kind === "extend" || !hasNoRecord || !parts.every(({ policy }) => hasOnlyPermits(policy));
+  if (kind === "extend" || !hasNoRecord) return true;
+  return !parts.every(({ policy }) => hasOnlyPermits(policy));
 }

@@ -1,7 +1,9 @@
-// The Durable Object. It keeps nothing in memory, so it may be evicted between any two requests.
+// The Durable Object that keeps counts in its own SQLite. Each request brings a batch of calls from a Worker, and runs
+// as one transaction. The object keeps nothing in memory, so Cloudflare may evict it between any two requests.
 
 import { createWallClock } from "../../runtime/system-clock.ts";
-import { RowBatch, type RowCall } from "../rows/row-batch.ts";
+import { RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
+import type { RowCall } from "../rows/row-calls.ts";
 import {
   READ_ROW,
   REMOVE_ROW,
@@ -11,6 +13,9 @@ import {
   UPDATE_ROW,
 } from "../rows/sqlite-statements.ts";
 import { readWire, writeWire } from "./object-wire.ts";
+
+/** A write may delete this many expired rows, so that they go faster than new ones come. */
+const SWEPT_PER_CHANGE = 2;
 
 /** The part of a Durable Object's storage that Tidegate uses. */
 export interface ObjectStorage {
@@ -58,19 +63,46 @@ export class TidegateCounts {
 /** Runs the calls in a request's body, and returns the body of the response. */
 export function answerCalls(storage: ObjectStorage, body: string, now: number): string {
   const batch = new RowBatch();
-  for (const call of readWire(body) as RowCall[]) batch.add(call);
-  const { sql } = storage;
+  for (const call of readWire(body) as RowCall[]) {
+    batch.add(call);
+  }
+
   return storage.transactionSync(() => {
-    const stored = new Map<string, string>();
-    for (const name of batch.names)
-      for (const { state } of sql.exec(READ_ROW, name).toArray()) stored.set(name, state as string);
+    const stored = readRows(storage, batch.names);
     const { results, changes } = batch.run(stored, now);
-    for (const { name, text, expires } of changes) {
-      if (text === "") sql.exec(REMOVE_ROW, name);
-      else if (!stored.has(name) || sql.exec(UPDATE_ROW, text, name, expires).rowsWritten === 0)
-        sql.exec(REPLACE_ROW, name, text, expires);
+    writeRows(storage, changes, stored);
+
+    if (changes.length > 0) {
+      storage.sql.exec(SWEEP_ROWS, now / 1_000_000, SWEPT_PER_CHANGE * changes.length);
     }
-    if (changes.length > 0) sql.exec(SWEEP_ROWS, now / 1_000_000, 2 * changes.length);
     return writeWire(results);
   });
+}
+
+function readRows({ sql }: ObjectStorage, names: Iterable<string>): StoredRows {
+  const stored = new Map<string, string>();
+  for (const name of names) {
+    const [row] = sql.exec(READ_ROW, name).toArray();
+    if (row !== undefined) stored.set(name, row.state as string);
+  }
+  return stored;
+}
+
+function writeRows(
+  { sql }: ObjectStorage,
+  changes: readonly RowChange[],
+  stored: StoredRows,
+): void {
+  for (const { name, text, expires } of changes) {
+    if (text === "") {
+      sql.exec(REMOVE_ROW, name);
+      continue;
+    }
+
+    // An update is cheaper, but works only if the row exists and keeps its expiry.
+    const updatedRows = stored.has(name)
+      ? sql.exec(UPDATE_ROW, text, name, expires).rowsWritten
+      : 0;
+    if (updatedRows === 0) sql.exec(REPLACE_ROW, name, text, expires);
+  }
 }

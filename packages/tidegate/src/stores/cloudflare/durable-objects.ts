@@ -1,5 +1,7 @@
-// The store in a Worker. It sends calls to the Durable Object of their key. Only calls that are made without a pause
-// share a fetch, so no request waits for that of another. A fetch is never repeated.
+// The store in a Cloudflare Worker. It sends each call to the Durable Object of its key.
+//
+// Calls to one object share a fetch only if they are made without a pause in between, so no request waits for the fetch
+// of another. A failed fetch is never repeated, because the object may already have counted its calls.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { OVERLOADED, unavailable } from "../../errors.ts";
@@ -12,13 +14,23 @@ import { partsOf } from "../../ports/parts.ts";
 import type { RemoteStore, RosterCounts } from "../../ports/shared-store.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 import { microtaskScheduler } from "../../runtime/system.ts";
-import { type RowCall, type RowResult, toRowCall } from "../rows/row-batch.ts";
+import { type RowCall, type RowResult, toRowCall } from "../rows/row-calls.ts";
 import { readWire, writeWire } from "./object-wire.ts";
 
 /** Sends a body to the object with this name, and returns the body of its response. */
 type SendToObject = (object: string, body: string) => Promise<string>;
 
+/** The calls that will share a fetch, and their results in the same order. */
+interface Batch {
+  readonly calls: RowCall[];
+  readonly results: Promise<RowResult[]>;
+}
+
 const OBJECT_PREFIX = "tidegate-";
+/** It gets the calls that have no key. */
+const FIRST_OBJECT = "tidegate-0";
+/** The standard seed of FNV-1a. All Workers must choose the same object for a key. */
+const HASH_SEED = 0x811c9dc5;
 
 /**
  * A hash spreads the keys over a fixed number of Durable Objects. Each object (counts-object.ts) runs one request at a
@@ -34,8 +46,8 @@ export class DurableObjectStore implements RemoteStore {
   readonly busyAnswers = 0;
   readonly #objects: number;
   readonly #send: SendToObject;
-  /** By object: the calls that have not been sent yet, and their results. */
-  readonly #batches = new Map<string, { calls: RowCall[]; results: Promise<RowResult[]> }>();
+  /** The batches that have not been sent yet, by the name of their object. */
+  readonly #batches = new Map<string, Batch>();
 
   constructor(objects: number, send: SendToObject) {
     this.#objects = objects;
@@ -50,6 +62,7 @@ export class DurableObjectStore implements RemoteStore {
     return this.#add(this.nodeOf(part.policy, part.key), toRowCall("peek", part));
   }
 
+  /** `split` has made sure that all parts of a command belong to one object. */
   run(command: Command): Promise<Outcome> {
     const { policy, key } = partsOf(command)[0]!;
     return this.#add(this.nodeOf(policy, key), command);
@@ -60,23 +73,26 @@ export class DurableObjectStore implements RemoteStore {
   }
 
   ping(): Promise<void> {
-    return this.#add(`${OBJECT_PREFIX}0`, { kind: "ping" });
+    return this.#add(FIRST_OBJECT, { kind: "ping" });
   }
 
   announce(limiter: string, ttlMs: number, roster: string): Promise<RosterCounts> {
-    return this.#add(`${OBJECT_PREFIX}0`, { kind: "announce", limiter, ttlMs, roster });
+    return this.#add(FIRST_OBJECT, { kind: "announce", limiter, ttlMs, roster });
   }
 
+  // There is no connection to open or close.
   connecting(): undefined {}
 
   attach(): void {}
 
   detach(): void {}
 
-  /** A key has one object under all policies. */
+  /** Returns the name of a key's object, which is the same under all policies. */
   nodeOf(_policy: Policy, key: string): string {
-    const hash = fnv1a(key, 0x811c9dc5);
-    return OBJECT_PREFIX + (((hash ^ (hash >>> 16)) >>> 0) % this.#objects);
+    const hash = fnv1a(key, HASH_SEED);
+    // The low bits of this hash are poorly mixed, so the high ones are folded into them.
+    const folded = (hash ^ (hash >>> 16)) >>> 0;
+    return OBJECT_PREFIX + (folded % this.#objects);
   }
 
   async #add<Value>(object: string, call: RowCall): Promise<Value> {
@@ -84,8 +100,11 @@ export class DurableObjectStore implements RemoteStore {
       const calls: RowCall[] = [];
       return { calls, results: this.#sendSoon(object, calls) };
     });
-    const index = batch.calls.push(call) - 1;
-    const result = (await batch.results)[index]!;
+    const index = batch.calls.length;
+    batch.calls.push(call);
+
+    const results = await batch.results;
+    const result = results[index]!;
     if ("error" in result) throw result.error;
     return result.value as Value;
   }
@@ -93,11 +112,14 @@ export class DurableObjectStore implements RemoteStore {
   async #sendSoon(object: string, calls: readonly RowCall[]): Promise<RowResult[]> {
     await new Promise<void>((resolve) => microtaskScheduler.afterTick(resolve));
     this.#batches.delete(object);
+
     try {
-      return readWire(await this.#send(object, writeWire(calls))) as RowResult[];
+      const response = await this.#send(object, writeWire(calls));
+      return readWire(response) as RowResult[];
     } catch (cause) {
       // Cloudflare sets this field if too many requests wait for the object.
       if ((cause as { overloaded?: boolean } | undefined)?.overloaded) throw OVERLOADED;
+
       const reason = messageOf(cause);
       throw unavailable(`the Durable Object gave no answer: ${reason}`, reason, cause);
     }

@@ -1,14 +1,15 @@
-// Calls and results as strings between a Worker and its Durable Objects. JSON alone lacks undefined, Infinity, errors
-// and shared objects, so each value that is not plain becomes an array with a tag.
+// The wire format between a Worker and its Durable Objects, for calls and their results. It is JSON, but JSON alone
+// lacks undefined, Infinity, errors, and objects that occur twice. So strings, booleans, null and finite numbers stay
+// as they are, and every other value becomes an array that begins with a tag.
+//
+// For example, { wait: Infinity } becomes ["object", [["wait", ["number", "Infinity"]]]].
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { KeyUnavailableError, TidegateError } from "../../errors.ts";
+import { type FieldProblem, KeyUnavailableError, TidegateError } from "../../errors.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import { messageOf } from "../../platform/message-of.ts";
 import type { Part } from "../../ports/store.ts";
 import { readLimits, writeLimits } from "../rows/limit-format.ts";
-
-type Tagged = [tag: string, content: never, extra: never];
 
 /**
  * Raise it with each change of the tags, or of the objects that calls and results consist of. During a deployment, a
@@ -16,75 +17,128 @@ type Tagged = [tag: string, content: never, extra: never];
  */
 const WIRE_VERSION = 4;
 
-/** A calendar has functions, and is slow to create. By the text of its limit. */
+type Encoded = string | number | boolean | null | Tagged;
+
+type Tagged =
+  | [tag: "undefined"]
+  | [tag: "number", text: string]
+  | [tag: "error", message: string, details: ErrorDetails]
+  | [tag: "list", elements: Encoded[]]
+  | [tag: "object", fields: [name: string, value: Encoded][]]
+  /** A list or an object that has occurred before. They are numbered in the order in which they begin. */
+  | [tag: "same", index: number]
+  /** The calendar of a limit consists of functions, so it is created again from the text of that limit. */
+  | [tag: "calendar", limit: string];
+
+interface ErrorDetails {
+  readonly code: TidegateError["code"];
+  readonly problem?: FieldProblem;
+  /** Marks a KeyUnavailableError. */
+  readonly isUnreadable?: true;
+}
+
+const UNAVAILABLE: ErrorDetails = { code: "STORE_UNAVAILABLE" };
+
+/** A calendar is slow to create, so they are cached by the text of their limit. */
 const calendars = new Map<string, unknown>();
 const MAX_CALENDARS = 1_000;
 
 export function writeWire(root: unknown): string {
-  const seen = new Map<object, number>();
-  function write(value: unknown): unknown {
-    if (value === undefined || typeof value === "function") return ["undefined"];
-    if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
-    if (typeof value !== "object" || value === null) return value;
-    if (value instanceof KeyUnavailableError)
-      return ["error", value.message, { ...UNAVAILABLE, isUnreadable: true }];
-    if (value instanceof Error) {
-      const { code, problem } = value instanceof TidegateError ? value : UNAVAILABLE;
-      return ["error", messageOf(value), { code, problem }];
-    }
-    if (seen.has(value)) return ["same", seen.get(value)];
-    seen.set(value, seen.size);
-    if (Array.isArray(value)) return ["list", Array.from(value, write)];
-    const fields = Object.entries(withoutCaller(value)).map(([name, field]) => {
-      const isCalendar = name === "calendar";
-      return [
-        name,
-        isCalendar ? ["calendar", writeLimits([value as CompiledLimit])] : write(field),
-      ];
-    });
-    return ["object", fields];
-  }
-  return JSON.stringify([WIRE_VERSION, write(root)]);
+  return JSON.stringify([WIRE_VERSION, encode(root, new Map())]);
 }
 
-const UNAVAILABLE = { code: "STORE_UNAVAILABLE", problem: undefined };
+/** @throws Error if another version has written the text. */
+export function readWire(text: string): unknown {
+  const [version, root] = JSON.parse(text) as [number, Encoded];
+  if (version !== WIRE_VERSION) {
+    throw new Error(
+      "the Worker and the object run different versions of Tidegate; deploy one version to both",
+    );
+  }
+  return decode(root, []);
+}
 
-/** The part of a call also has its store and its decision. */
-function withoutCaller(value: object): object {
+/** @param seen the index of each list and object so far. */
+function encode(value: unknown, seen: Map<object, number>): Encoded {
+  if (value === undefined || typeof value === "function") return ["undefined"];
+  if (typeof value === "number" && !Number.isFinite(value)) return ["number", `${value}`];
+  if (typeof value !== "object" || value === null) return value as Encoded;
+  if (value instanceof Error) return encodeError(value);
+
+  const index = seen.get(value);
+  if (index !== undefined) return ["same", index];
+  seen.set(value, seen.size);
+
+  if (Array.isArray(value)) return ["list", Array.from(value, (element) => encode(element, seen))];
+
+  const fields = Object.entries(withoutLocalFields(value)).map(
+    ([name, field]): [string, Encoded] => {
+      if (name === "calendar") return [name, ["calendar", writeLimits([value as CompiledLimit])]];
+      return [name, encode(field, seen)];
+    },
+  );
+  return ["object", fields];
+}
+
+/** Any error that is not one of ours arrives as STORE_UNAVAILABLE. */
+function encodeError(error: Error): Tagged {
+  if (error instanceof KeyUnavailableError) {
+    return ["error", error.message, { ...UNAVAILABLE, isUnreadable: true }];
+  }
+  if (!(error instanceof TidegateError)) return ["error", messageOf(error), UNAVAILABLE];
+
+  const { code, problem } = error;
+  return ["error", messageOf(error), problem === undefined ? { code } : { code, problem }];
+}
+
+/** The limiter adds its store and a decision to the parts of a call (see CallPart). These stay in the Worker. */
+function withoutLocalFields(value: object): object {
   if (!("store" in value)) return value;
   const { policy, key, cost, used, keepUs } = value as unknown as Part;
   return { policy, key, cost, used, keepUs };
 }
 
-/** @throws Error if another version has written the text. */
-export function readWire(text: string): unknown {
-  const seen: object[] = [];
-  function read(value: unknown): unknown {
-    if (!Array.isArray(value)) return value;
-    const [tag, content, extra] = value as Tagged;
-    if (tag === "undefined") return undefined;
-    if (tag === "number") return Number(content);
-    if (tag === "error" && "isUnreadable" in extra) return new KeyUnavailableError(content);
-    if (tag === "error") return new TidegateError((extra as TidegateError).code, content, extra);
-    if (tag === "same") return seen[content];
-    if (tag === "calendar") return calendarOf(content);
-    const container = tag === "list" ? [] : {};
-    seen.push(container);
-    if (Array.isArray(container))
-      for (const element of content as unknown[]) container.push(read(element));
-    else
-      for (const [name, element] of content as [string, unknown][])
-        Reflect.set(container, name, read(element));
-    return container;
+/** @param seen the lists and objects so far. Each is added before its content is decoded, as in encode(). */
+function decode(value: Encoded, seen: object[]): unknown {
+  if (!Array.isArray(value)) return value;
+
+  const [tag, content, details] = value;
+  switch (tag) {
+    case "undefined":
+      return undefined;
+    case "number":
+      return Number(content);
+    case "error":
+      if (details.isUnreadable) return new KeyUnavailableError(content);
+      return new TidegateError(details.code, content, details);
+    case "same":
+      return seen[content];
+    case "calendar":
+      return calendarOf(content);
+    case "list": {
+      const list: unknown[] = [];
+      seen.push(list);
+      for (const element of content) {
+        list.push(decode(element, seen));
+      }
+      return list;
+    }
+    case "object": {
+      const object: Record<string, unknown> = {};
+      seen.push(object);
+      for (const [name, field] of content) {
+        object[name] = decode(field, seen);
+      }
+      return object;
+    }
   }
-  const [version, root] = JSON.parse(text);
-  if (version === WIRE_VERSION) return read(root);
-  throw new Error(
-    "the Worker and the object run different versions of Tidegate; deploy one version to both",
-  );
 }
 
-function calendarOf(text: string): unknown {
+function calendarOf(limitText: string): unknown {
   if (calendars.size >= MAX_CALENDARS) calendars.clear();
-  return getOrCreate(calendars, text, () => Reflect.get(readLimits(text)[0]!, "calendar"));
+
+  return getOrCreate(calendars, limitText, () => {
+    const [limit] = readLimits(limitText);
+    return Reflect.get(limit!, "calendar");
+  });
 }

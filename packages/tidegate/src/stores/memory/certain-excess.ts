@@ -1,5 +1,6 @@
-// Decides whether a denial may start a block. A denial that rests on a guess must not: the caller may be within its
-// limit. There are two such guesses, the estimates of open reservations and the weighted count of a sliding window.
+// Decides whether a denial may start a block under `blockFor`. A denial that rests on a guess must not, because the
+// caller may be within its limit. There are two such guesses: the estimates that open reservations hold, and the
+// weighted count of a sliding window.
 //
 // But a flood must still be blocked, and these guesses may deny all of it. So such denials are added to a tally, and
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
@@ -9,9 +10,16 @@ import { HELD_RETRY_US, heldOf, startOf, takesBack } from "../../algorithms/stat
 import { mapLimits, type State } from "../../algorithms/state/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
-import type { Located, MemoryKeys } from "./memory-keys.ts";
+import type { MemoryKeys } from "./memory-keys.ts";
 
-/** An addition to a count of denials, which starts anew in each window of the clock. */
+interface Denial {
+  readonly part: Part;
+  readonly state: State;
+  /** The wait under each limit. It is 0 for a limit that had room. */
+  readonly waits: readonly number[];
+}
+
+/** An addition to a tally. A tally starts anew in each window of the clock. */
 interface TallyStep {
   readonly name: string;
   readonly windowUs: number;
@@ -20,34 +28,42 @@ interface TallyStep {
   readonly amount: number;
 }
 
-/** Returns whether a denied part has certainly exceeded one of its limits. */
-export function recordDenial(keys: MemoryKeys, part: Part, found: Located): boolean {
-  const { now } = found.state;
-  return mapLimits(part.policy.limits, found.state, (limit, state) => {
-    const hasDenied = !limit.soft && found.waits[state.index] !== 0;
+/** Tallies a denial if it rests on a guess. Returns whether the key has certainly exceeded one of its limits. */
+export function recordDenial(keys: MemoryKeys, { part, state: keyState, waits }: Denial): boolean {
+  const { now } = keyState;
+
+  const isExceededByLimit = mapLimits(part.policy.limits, keyState, (limit, state) => {
+    const hasDenied = !limit.soft && waits[state.index] !== 0;
     if (!hasDenied) return false;
-    // The slots of a queue and the permits in use are no estimates.
+    // The slots of a leaky bucket and the permits in use are no estimates.
     if (!takesBack(limit)) return true;
+
     const held = heldOf(keys.holdsOf(part, now), now, startOf(limit, state));
-    const doubt = findDoubt(limit, state, { cost: part.cost, held });
-    return doubt === undefined || addToTally(keys, part, doubt, now) > limit.limit;
-  }).includes(true);
+    const step = planTallyStep(limit, state, { cost: part.cost, held });
+    if (step === undefined) return true;
+
+    const total = addToTally(keys, part, step, now);
+    return total > limit.limit;
+  });
+  return isExceededByLimit.includes(true);
 }
 
 /** Returns how to tally a denial that rests on a guess; undefined if the spent units alone leave no room. */
-function findDoubt(
+function planTallyStep(
   limit: CompiledLimit,
   state: State,
   { cost, held }: { cost: number; held: number },
 ): TallyStep | undefined {
   const fitsWithoutHeld = held > 0 && consumed(limit, state) - held + cost <= limit.limit;
-  // The denied cost may be an estimate too, so this tally counts requests.
-  if (fitsWithoutHeld)
+  if (fitsWithoutHeld) {
+    // The denied cost may be an estimate too, so this tally counts requests.
     return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
+  }
   if (limit.algorithm !== "sliding-window") return undefined;
 
   const spentInWindow = Math.max(countOf(state) - held, 0);
   if (spentInWindow + cost > limit.limit) return undefined;
+
   // This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
   // may be the retry of a denied one, and must not count twice.
   return {
@@ -58,18 +74,20 @@ function findDoubt(
   };
 }
 
-/** Returns the new total. */
+/** Updates a tally in the key's ledger, and returns its new total. */
 function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number): number {
   const { name, windowUs, floor, amount } = step;
-  const ledger = keys.ledgers.open(part, now);
   const at = now - (now % windowUs);
   const until = at + windowUs;
+
+  const ledger = keys.ledgers.open(part, now);
   const earlier = ledger.tallies.find(
     (tally) => tally.name === name && tally.at === at && tally.until === until,
   );
   const total = Math.max(earlier?.total ?? 0, floor) + amount;
-  const tallies = ledger.tallies.filter((tally) => tally.name !== name && tally.until > now);
-  tallies.push({ name, total, at, until });
-  keys.ledgers.remember({ ...ledger, tallies }, until - now, now);
+
+  const others = ledger.tallies.filter((tally) => tally.name !== name && tally.until > now);
+  const tallies = [...others, { name, total, at, until }];
+  keys.ledgers.keep({ ...ledger, tallies }, until - now, now);
   return total;
 }

@@ -1,26 +1,32 @@
-// The ledger of each key in memory: data besides its state. It has the last reset, the holds of reservations, the
-// tallies of denials, and the refunds: units given back to a token bucket. Lua twin: ledger.lua.
+// The ledgers of the keys in memory. A ledger has the data of a key besides its counts, and most keys have none. It is
+// created by a reset, a reservation, a take that may be given back, or a denial under `blockFor`, and expires when none
+// of them needs it any more. Lua twin: redis/lua/ledger.lua.
 
 import type { KeyHold } from "../../algorithms/state/holds.ts";
 import { createRefunds, type Refunds, totalOf } from "../../algorithms/state/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
-import { Records, type Remembered, recordName } from "./records.ts";
+import { type RecordBounds, Records, recordName, type StoredRecord } from "./records.ts";
 
-export interface KeyLedger extends Remembered<KeyLedger> {
+/** All instants are in microseconds. */
+export interface LedgerData {
   readonly name: string;
+  expiresAt: number;
   /** Instant of the last reset. Units taken before it cannot be given back. */
   readonly resetAt: number;
-  /** Rules of the limits, and the refunds to each limit. */
+  /** Identifies the limits under which `refunds` was written; see Policy.rules. */
   readonly rules: string;
+  /** By limit: the units given back to a token bucket, which later returns must allow for. */
   readonly refunds: readonly Refunds[];
-  /** The latest comes last. */
+  /** The units that open reservations hold. The latest comes last. */
   readonly holds: readonly KeyHold[];
   /** At most two for each limit. */
   readonly tallies: readonly Tally[];
 }
 
-/** A count of denials in the window from `at` to `until`, in microseconds. See certain-excess.ts. */
+export interface KeyLedger extends LedgerData, StoredRecord<KeyLedger> {}
+
+/** A count of denials in the window from `at` to `until`. certain-excess.ts decides by it whether to block the key. */
 export interface Tally {
   readonly name: string;
   readonly total: number;
@@ -32,62 +38,7 @@ export interface Tally {
 const LEDGER_BYTES = 350;
 const ENTRY_BYTES = 100;
 
-export class KeyLedgers {
-  readonly records: Records<KeyLedger>;
-  /** The sum of the refunds of a key that has had none: the changes of the wall clock, reversed. */
-  noRefundsUs = 0;
-
-  constructor(maxBytes: number, sweeps: boolean) {
-    this.records = new Records(maxBytes, sweeps);
-  }
-
-  /** Finds a key's ledger. Of one written under other rules, only a sum of the refunds is kept. */
-  find(policy: Policy, key: string, now: number): KeyLedger | undefined {
-    if (this.records.size === 0) return undefined;
-    const found = this.records.find(recordName(policy.name, key, ""), now);
-    return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
-  }
-
-  /** Finds a key's ledger, or creates one. Remember it afterwards. */
-  open({ policy, key }: Part, now: number): KeyLedger {
-    const known = this.find(policy, key, now);
-    if (known !== undefined) return known;
-    const name = recordName(policy.name, key, "");
-    return {
-      ...NONE,
-      name,
-      rules: policy.rules,
-      refunds: refundsOf(policy, this.noRefundsUs),
-    };
-  }
-
-  /**
-   * Keeps the receipts of token buckets valid after the wall clock was changed by `us`, since their states move by it.
-   */
-  followClock(us: number): void {
-    this.records.followClock(us);
-    this.noRefundsUs -= us;
-    for (const { refunds, holds, tallies } of this.records.values()) {
-      for (const refund of refunds) refund.passed -= us;
-      for (const entry of [...holds, ...tallies]) Object.assign(entry, { until: entry.until + us });
-    }
-  }
-
-  /** Stores a key's ledger for `us` microseconds or longer. */
-  remember(ledger: KeyLedger, us: number, now: number): void {
-    const { name, holds, tallies, refunds } = ledger;
-    const entries = refunds.reduce(
-      (sum, { positions }) => sum + 1 + positions.length,
-      holds.length + tallies.length,
-    );
-    const bytes = LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    const sized = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
-    sized.expiresAt = Math.max(ledger.expiresAt, now + us);
-    this.records.set(sized, now);
-  }
-}
-
-const NONE = {
+const EMPTY_LEDGER = {
   expiresAt: 0,
   resetAt: 0,
   holds: [],
@@ -97,16 +48,105 @@ const NONE = {
   after: undefined,
 };
 
-/**
- * Adapts a ledger to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
- * sum that is too small would let a receipt give back units that have returned already.
- */
-function carry(ledger: KeyLedger, policy: Policy): KeyLedger {
-  const refunds = refundsOf(policy, Math.max(...ledger.refunds.map(totalOf)));
-  return { ...ledger, rules: policy.rules, refunds };
+export class KeyLedgers {
+  readonly records: Records<KeyLedger>;
+  #noRefundsUs = 0;
+
+  constructor(bounds: RecordBounds) {
+    this.records = new Records(bounds);
+  }
+
+  /** The sum of refunds with which a new ledger starts. It is 0 unless the wall clock was changed: see followClock. */
+  get noRefundsUs(): number {
+    return this.#noRefundsUs;
+  }
+
+  /** Finds a key's ledger, adapted to the policy's limits. */
+  find(policy: Policy, key: string, now: number): KeyLedger | undefined {
+    if (this.records.size === 0) return undefined;
+
+    const ledger = this.records.find(nameOfLedger(policy, key), now);
+    if (ledger === undefined || ledger.rules === policy.rules) return ledger;
+    return adaptToLimits(ledger, policy);
+  }
+
+  /** Finds a key's ledger, or returns an empty one. A new or changed ledger is not stored until you call keep(). */
+  open({ policy, key }: Part, now: number): KeyLedger {
+    const known = this.find(policy, key, now);
+    if (known !== undefined) return known;
+
+    return {
+      ...EMPTY_LEDGER,
+      name: nameOfLedger(policy, key),
+      rules: policy.rules,
+      refunds: createRefundsByLimit(policy, this.#noRefundsUs),
+    };
+  }
+
+  /** Stores a ledger for at least `forUs` microseconds. */
+  keep(ledger: KeyLedger, forUs: number, now: number): void {
+    // The size of a stored record must not change, so another size needs a copy.
+    const bytes = bytesOf(ledger);
+    const sized = bytes === ledger.bytes ? ledger : { ...ledger, bytes };
+    sized.expiresAt = Math.max(ledger.expiresAt, now + forUs);
+    this.records.set(sized, now);
+  }
+
+  /** Stores a changed ledger, and leaves its expiry as it is. */
+  update(ledger: KeyLedger, now: number): void {
+    this.keep(ledger, 0, now);
+  }
+
+  /** Stores a ledger that was saved in a file or a database. */
+  restore(saved: LedgerData): void {
+    this.records.restore({ ...EMPTY_LEDGER, ...saved, bytes: bytesOf(saved) });
+  }
+
+  restoreNoRefundsUs(us: number): void {
+    this.#noRefundsUs = us;
+  }
+
+  /**
+   * Follows a change of the wall clock by `us`. The state of a token bucket moves with the clock, but the receipts that
+   * callers hold cannot. They stay valid because every sum of refunds moves the other way.
+   */
+  followClock(us: number): void {
+    this.records.followClock(us);
+    this.#noRefundsUs -= us;
+
+    for (const { refunds, holds, tallies } of this.records.values()) {
+      for (const refund of refunds) {
+        refund.passed -= us;
+      }
+      const entries: { until: number }[] = [...holds, ...tallies];
+      for (const entry of entries) {
+        entry.until += us;
+      }
+    }
+  }
 }
 
-/** Returns refunds for each limit, with this sum in microseconds. */
-function refundsOf({ limits }: Policy, passed: number): Refunds[] {
-  return limits.map(() => createRefunds(passed));
+export function nameOfLedger(policy: Policy, key: string): string {
+  return recordName(policy.name, key, "");
+}
+
+function bytesOf({ name, holds, tallies, refunds }: LedgerData): number {
+  let entries = holds.length + tallies.length;
+  for (const { positions } of refunds) {
+    entries += 1 + positions.length;
+  }
+  return LEDGER_BYTES + ENTRY_BYTES * entries + 2 * name.length;
+}
+
+/**
+ * After a change of limits, any new limit may continue any earlier one. So each gets the largest sum of refunds: a sum
+ * that is too small would let a receipt give back units that have returned already.
+ */
+function adaptToLimits(ledger: KeyLedger, policy: Policy): KeyLedger {
+  const largestSumUs = Math.max(...ledger.refunds.map(totalOf));
+  return { ...ledger, rules: policy.rules, refunds: createRefundsByLimit(policy, largestSumUs) };
+}
+
+function createRefundsByLimit({ limits }: Policy, sumUs: number): Refunds[] {
+  return limits.map(() => createRefunds(sumUs));
 }

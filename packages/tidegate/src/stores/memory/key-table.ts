@@ -1,5 +1,11 @@
-// The keys of one policy in memory. Each key has a slot of plain numbers, in chunks: a million keys cost the garbage
-// collector nothing, and growth copies nothing. A key that is being limited is never evicted.
+// The keys of one policy in memory. Each key has a slot, and each slot has the same count of numbers: the state of the
+// key's limits. The numbers are in chunks of typed arrays, so a million keys cost the garbage collector nothing, and
+// growth copies nothing.
+//
+// Some keys need more than numbers. That is kept in arrays by slot, which stay empty until the first key needs them:
+// - entries: the log of a sliding log, or the permits of a concurrency limit;
+// - metadata: a block, the limits that the last request chose, and the counts of limits that are no longer in force;
+// - the key's own limits, if the policy has changed or requests choose among plans.
 
 import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
@@ -20,67 +26,73 @@ import {
 } from "../../algorithms/state/metadata.ts";
 import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state/state.ts";
 import { LargeMap } from "../../platform/large-map.ts";
-import type { Random } from "../../ports/random.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
 
-/** Random slots compared for an eviction. The best of 16 is in the best 6 % on average. */
-const EVICTION_SAMPLES = 16;
+type Limits = readonly CompiledLimit[];
 
-/** Number of no slot. */
-const NO_SLOT = 0;
-
-/** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
-export const KEY_BYTES = 64;
-
-/** The name of a count: a key, or a number if keys share the count for lack of room. */
+/** A key. If the store is full, new keys share counts, and the name of such a count is a number. */
 export type CountName = string | number;
 
-/** The keys of one policy with the same state width. A slot is a number. */
+/** Slot 0 is never used, so that a cached slot can start as 0. */
+export const NO_SLOT = 0;
+export const FIRST_SLOT = 1;
+
+/** The `now` of a state that is only copied or moved, so that its time does not matter. */
+export const ANY_TIME = 0;
+
+/** Size of a key in memory, in bytes, as measured: without its text, its numbers and its entries. */
+const KEY_BYTES = 64;
+
+/** Only this class writes its public fields. They have no getters, because every check reads them. */
 export class KeyTable {
-  /** Whether keys have different limits, or metadata. Then call adopt() before deciding on a slot. */
+  /** Whether keys may have metadata or limits of their own. If so, call adopt() before you decide on a slot. */
   mixed = false;
-  /** How often all keys have moved to the first chunk. */
+  /** How often the table has shrunk, which moves keys to other slots. */
   shrinks = 0;
-  /** Limits of all slots, unless `mixed`. */
-  #limits: readonly CompiledLimit[];
-  /** Limits by slot, if `mixed`. */
-  #definitions: (readonly CompiledLimit[])[] = [];
-  /** Logs and permits by slot; undefined until there are any. */
-  #entries: (KeyEntries | undefined)[] | undefined;
-  /** Metadata by slot; undefined until there are any. */
-  #metadata: (KeyMetadata | undefined)[] | undefined;
-  readonly #shared: SharedValues;
-  /** Size of the entries and metadata by slot, as counted in #usage. */
-  readonly #entryBytes: number[] = [];
-  readonly #usage: MemoryUsage;
-  readonly #stride: number;
+  /** The key in each slot; undefined if the slot is free. */
+  readonly keys: (CountName | undefined)[] = [undefined];
+
   readonly #slots = new LargeMap<number, CountName>();
+  readonly #freeSlots: number[] = [];
+  /** The result of the last search. Requests for one key often come in a row. */
   #lastKey: CountName | undefined;
   #lastSlot = NO_SLOT;
-  /** By slot. Only this class changes it. */
-  readonly keys: (CountName | undefined)[] = [undefined];
-  readonly #chunks: Float64Array[] = [];
-  /** Whether the key's last request was denied. */
-  #denied = new SlotFlags();
-  readonly #free: number[] = [];
-  #hand = 0;
+  #lastSweptSlot = NO_SLOT;
 
-  constructor(limits: readonly CompiledLimit[], usage: MemoryUsage) {
-    this.#limits = limits;
+  /** The count of numbers in a slot. */
+  readonly #width: number;
+  readonly #chunks: Float64Array[] = [];
+  /** Marks the keys whose last request was denied. */
+  #denied = new SlotFlags();
+  /** The limits of all slots, unless the table is mixed. */
+  #commonLimits: Limits;
+  #limitsBySlot: Limits[] = [];
+  #entries: (KeyEntries | undefined)[] | undefined;
+  #metadata: (KeyMetadata | undefined)[] | undefined;
+
+  readonly #usage: MemoryUsage;
+  readonly #sharedValues: SharedValues;
+  /** The size of each slot's entries and metadata, as last added to the usage. */
+  readonly #extraBytes: number[] = [];
+
+  constructor(limits: Limits, usage: MemoryUsage) {
+    this.#commonLimits = limits;
+    this.#width = widthOf(limits);
     this.#usage = usage;
-    this.#shared = new SharedValues(usage);
-    this.#stride = widthOf(limits);
-    this.#grow();
+    this.#sharedValues = new SharedValues(usage);
+    this.#addChunk();
   }
+
+  // Finding and reading keys
 
   get size(): number {
     return this.#slots.size;
   }
 
   find(key: CountName): number | undefined {
-    // Requests for one key often come in a row.
     if (key === this.#lastKey) return this.#lastSlot;
+
     const slot = this.#slots.get(key);
     if (slot !== undefined) {
       this.#lastKey = key;
@@ -89,23 +101,24 @@ export class KeyTable {
     return slot;
   }
 
-  /** Like `find`, but tries an earlier slot of the key first. */
+  /** Like find(), but first tries a slot that the key had earlier. */
   findAt(key: CountName, slot: number): number | undefined {
     return slot !== NO_SLOT && this.keys[slot] === key ? slot : this.find(key);
   }
 
-  /** Whether keys without room share the slot. */
+  /** Whether the slot has a count that several keys share. */
   isShared(slot: number): boolean {
     return typeof this.keys[slot] === "number";
   }
 
-  limitsOf(slot: number): readonly CompiledLimit[] {
-    return this.mixed ? this.#definitions[slot]! : this.#limits;
+  limitsOf(slot: number): Limits {
+    return this.mixed ? this.#limitsBySlot[slot]! : this.#commonLimits;
   }
 
+  /** Returns a view of the slot: a change of its numbers changes the key. */
   stateOf(slot: number, now: number): State {
     const numbers = this.#chunks[slot >> CHUNK_BITS]!;
-    const at = (slot & CHUNK_MASK) * this.#stride;
+    const at = (slot & CHUNK_MASK) * this.#width;
     return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
   }
 
@@ -116,86 +129,160 @@ export class KeyTable {
     return metadata === undefined ? state : { ...state, metadata };
   }
 
-  /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
-  use(limits: readonly CompiledLimit[]): void {
-    if (this.mixed || limits === this.#limits) return;
-    if (this.#slots.size === 0 || sameLimits(limits, this.#limits)) this.#limits = limits;
-    else this.#mix();
+  /** Whether the key's last request was denied, or it is blocked, or a limit has no units left or holds permits. */
+  isLimited(slot: number, now: number): boolean {
+    if (this.#denied.has(slot)) return true;
+
+    const metadata = this.#metadata?.[slot];
+    if (metadata !== undefined && isLimiting(metadata, now)) return true;
+    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
   }
 
-  #mix(): void {
-    if (!this.mixed) this.#definitions = this.keys.map(() => this.#limits);
-    this.mixed = true;
+  /** Brings the key's state to the present. Returns the microseconds until it expires, and is like a new key again. */
+  resetAfter(slot: number, now: number): number {
+    const limits = this.limitsOf(slot);
+    const state = this.stateOf(slot, now);
+    peek(limits, state, 0);
+
+    const { blockedUntil, inactiveUntil } = this.#metadataAt(slot);
+    return Math.max(longestReset(limits, state), blockedUntil - now, inactiveUntil - now);
   }
 
-  /** Advances the metadata of a slot, and converts its state to `limits`. Returns whether the list has changed. */
-  adopt(slot: number, limits: readonly CompiledLimit[], now: number): boolean {
+  // Adding and removing keys
+
+  /** Adds a key with a copy of its state. The caller has made room, and passes a string of its own: see ownCopy(). */
+  insert(key: CountName, limits: Limits, state: State): number {
+    const slot = this.#freeSlots.pop() ?? this.keys.length;
+    if (slot >> CHUNK_BITS === this.#chunks.length) this.#addChunk();
+
+    this.keys[slot] = key;
+    this.#slots.set(key, slot);
+    this.#usage.bytes += bytesOfKey(key, this.#width);
+
+    if (this.mixed) this.#setLimits(slot, limits);
+    this.#writeState(slot, state);
+    return slot;
+  }
+
+  remove(slot: number): void {
+    const key = this.keys[slot];
+    if (key === undefined) return;
+
+    this.keys[slot] = undefined;
+    this.#slots.delete(key);
+    this.#lastKey = undefined;
+    this.#usage.bytes -= bytesOfKey(key, this.#width);
+
+    this.markDenied(slot, false);
+    if (this.mixed) this.#setLimits(slot, this.#commonLimits);
+    this.#setEntries(slot, undefined);
+    this.#setMetadata(slot, undefined);
+    this.#freeSlots.push(slot);
+  }
+
+  /** Visits the next `count` slots, and removes the keys that have expired. This may move other keys to new slots. */
+  sweep(count: number, now: number): void {
+    for (let step = 0; step < count; step += 1) {
+      const next = this.#lastSweptSlot + 1;
+      const slot = next < this.keys.length ? next : FIRST_SLOT;
+      this.#lastSweptSlot = slot;
+      if (this.keys[slot] === undefined || this.resetAfter(slot, now) > 0) continue;
+
+      this.remove(slot);
+      // Half of the first chunk must stay free, or a table of steady size would shrink and grow in turn.
+      if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
+    }
+  }
+
+  #addChunk(): void {
+    this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#width));
+  }
+
+  /** Moves all keys to the first chunk, and releases the others. */
+  #shrink(): void {
+    const copies = [];
+    for (const [key, slot] of [...this.#slots.entries()]) {
+      const view = this.wholeOf(slot, ANY_TIME);
+      const state = { ...view, numbers: view.numbers.slice(view.at, view.at + this.#width), at: 0 };
+      copies.push({ key, state, limits: this.limitsOf(slot), isDenied: this.#denied.has(slot) });
+      this.remove(slot);
+    }
+
+    this.keys.length = FIRST_SLOT;
+    this.#chunks.length = 1;
+    this.#freeSlots.length = 0;
+    this.#extraBytes.length = 0;
+    this.#limitsBySlot.length = 0;
+    this.#denied = new SlotFlags();
+    this.#entries = undefined;
+    this.#metadata = undefined;
+    this.#lastSweptSlot = NO_SLOT;
+    this.shrinks += 1;
+
+    for (const { key, state, limits, isDenied } of copies) {
+      const slot = this.insert(key, limits, state);
+      this.markDenied(slot, isDenied);
+    }
+  }
+
+  // Changes of limits, and of the clock
+
+  /** Announces the limits of the next requests. If the present keys have other limits, the table becomes mixed. */
+  use(limits: Limits): void {
+    if (this.mixed || limits === this.#commonLimits) return;
+
+    if (this.size === 0 || sameLimits(limits, this.#commonLimits)) {
+      this.#commonLimits = limits;
+    } else {
+      this.#becomeMixed();
+    }
+  }
+
+  /**
+   * Prepares a key of a mixed table for a decision: drops its expired metadata, and converts its state to `limits`.
+   * Returns whether the key had another list of limits, so that its size may have changed.
+   */
+  adopt(slot: number, limits: Limits, now: number): boolean {
     const metadata = this.#metadata?.[slot];
     if (metadata !== undefined) this.#setMetadata(slot, advanceMetadata(metadata, now));
-    const before = this.#definitions[slot]!;
-    if (before === limits) return false;
-    this.#define(slot, limits);
-    if (!sameRules(before, limits))
-      this.#write(slot, carryOver(before, this.wholeOf(slot, now), limits));
+
+    const previous = this.#limitsBySlot[slot]!;
+    if (previous === limits) return false;
+
+    this.#setLimits(slot, limits);
+    if (!sameRules(previous, limits)) {
+      this.#writeState(slot, carryOver(previous, this.wholeOf(slot, now), limits));
+    }
     return true;
   }
 
-  /** Whether a slot has a block. Call adopt() before. */
-  isBlocked(slot: number): boolean {
-    return (this.#metadata?.[slot]?.blockUs ?? 0) > 0;
+  /** Adapts all states to a change of the wall clock. */
+  followClock(step: ClockStep): void {
+    for (let slot = FIRST_SLOT; slot < this.keys.length; slot += 1) {
+      if (this.keys[slot] === undefined) continue;
+
+      const keyState = this.stateOf(slot, ANY_TIME);
+      mapLimits(this.limitsOf(slot), keyState, (limit, state) => followClock(limit, state, step));
+
+      const metadata = this.#metadata?.[slot];
+      if (metadata !== undefined) this.#setMetadata(slot, followClockMetadata(metadata, step));
+    }
   }
 
-  /** Blocks a key for `us` microseconds, unless its block lasts longer. */
-  block(slot: number, us: number, now: number): void {
-    const metadata = this.#metadata?.[slot] ?? NO_METADATA;
-    if (now + us > metadata.blockedUntil)
-      this.#setMetadata(slot, { ...metadata, blockedUntil: now + us, blockUs: us });
+  #becomeMixed(): void {
+    if (this.mixed) return;
+    this.#limitsBySlot = this.keys.map(() => this.#commonLimits);
+    this.mixed = true;
   }
 
-  unblock(slot: number): void {
-    this.#setMetadata(slot, {
-      ...(this.#metadata?.[slot] ?? NO_METADATA),
-      blockedUntil: 0,
-      blockUs: 0,
-    });
+  #setLimits(slot: number, limits: Limits): void {
+    const previous = this.#limitsBySlot[slot] ?? this.#commonLimits;
+    if (previous !== this.#commonLimits) this.#sharedValues.releaseLimits(previous);
+    if (limits !== this.#commonLimits) this.#sharedValues.retainLimits(limits);
+    this.#limitsBySlot[slot] = limits;
   }
 
-  /** Stores the choice of a charge. */
-  choose(slot: number, choice: string): void {
-    const metadata = this.#metadata?.[slot] ?? NO_METADATA;
-    if (choice !== metadata.choice && !this.isShared(slot))
-      this.#setMetadata(slot, { ...metadata, choice });
-  }
-
-  #setMetadata(slot: number, metadata: KeyMetadata | undefined): void {
-    const isAny =
-      metadata !== undefined && (metadata.choice || metadata.blockUs || metadata.inactiveUntil);
-    const before = this.#metadata?.[slot];
-    let stored = isAny ? metadata : undefined;
-    if (stored === before) return;
-    if (before !== undefined && isChoiceOnly(before)) this.#shared.countChoice(before, -1);
-    if (stored !== undefined && isChoiceOnly(stored)) stored = this.#shared.countChoice(stored, 1);
-    this.#mix();
-    this.#metadata ??= [];
-    this.#metadata[slot] = stored;
-    this.weigh(slot);
-  }
-
-  #define(slot: number, limits: readonly CompiledLimit[]): void {
-    const before = this.#definitions[slot] ?? this.#limits;
-    if (before !== this.#limits) this.#shared.countLimits(before, -1);
-    if (limits !== this.#limits) this.#shared.countLimits(limits, 1);
-    this.#definitions[slot] = limits;
-  }
-
-  /** Copies a state to a slot. */
-  #write(slot: number, state: State): void {
-    const { numbers, at } = this.stateOf(slot, state.now);
-    for (let index = 0; index < this.#stride; index += 1)
-      numbers[at + index] = state.numbers[state.at + index]!;
-    this.#setEntries(slot, state.entries);
-    this.#setMetadata(slot, state.metadata && metadataOf(state));
-  }
+  // Denials, blocks and other data beside the numbers
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
   markDenied(slot: number, denied: boolean): void {
@@ -203,152 +290,97 @@ export class KeyTable {
     if (denied || this.#denied.count > 0) this.#denied.set(slot, denied);
   }
 
-  /** Adds a key with a copy of its state. The caller has made room, and passes a string of its own: see ownCopy(). */
-  insert(key: CountName, limits: readonly CompiledLimit[], state: State): number {
-    let slot = this.#free.pop();
-    if (slot === undefined) {
-      slot = this.keys.length;
-      if (slot >> CHUNK_BITS === this.#chunks.length) this.#grow();
-      this.keys.push(key);
-    } else {
-      this.keys[slot] = key;
+  /** Call adopt() first, which drops a block that has ended. */
+  isBlocked(slot: number): boolean {
+    return (this.#metadata?.[slot]?.blockUs ?? 0) > 0;
+  }
+
+  /** Blocks a key for `us` microseconds, unless its block lasts longer. */
+  block(slot: number, us: number, now: number): void {
+    const metadata = this.#metadataAt(slot);
+    if (now + us > metadata.blockedUntil) {
+      this.#setMetadata(slot, { ...metadata, blockedUntil: now + us, blockUs: us });
     }
-    this.#slots.set(key, slot);
-    this.#usage.bytes += this.#bytesOf(key);
-    if (this.mixed) this.#define(slot, limits);
-    this.#write(slot, state);
-    return slot;
   }
 
-  remove(slot: number): void {
-    const key = this.keys[slot];
-    if (key === undefined) return;
-    this.markDenied(slot, false);
-    this.#lastKey = undefined;
-    this.#slots.delete(key);
-    this.#usage.bytes -= this.#bytesOf(key);
-    this.keys[slot] = undefined;
-    if (this.mixed) this.#define(slot, this.#limits);
-    this.#setEntries(slot, undefined);
-    this.#setMetadata(slot, undefined);
-    this.#free.push(slot);
+  unblock(slot: number): void {
+    this.#setMetadata(slot, { ...this.#metadataAt(slot), blockedUntil: 0, blockUs: 0 });
   }
 
-  /** Counts the size of a slot's log and permits again, after units were taken. */
+  /** Stores which limits the key's last charge chose, so that `usage` can find them again. */
+  choose(slot: number, choice: string): void {
+    const metadata = this.#metadataAt(slot);
+    if (choice !== metadata.choice && !this.isShared(slot)) {
+      this.#setMetadata(slot, { ...metadata, choice });
+    }
+  }
+
+  /** Updates the memory usage of a slot. Call it after its entries have changed. */
   weigh(slot: number): void {
     if (this.#entries === undefined && this.#metadata === undefined) return;
+
     const metadata = this.#metadata?.[slot];
     let bytes = metadata === undefined || isChoiceOnly(metadata) ? 0 : bytesOfMetadata(metadata);
-    for (const entries of this.#entries?.[slot] ?? []) bytes += entries?.bytes ?? 0;
-    this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
-    this.#entryBytes[slot] = bytes;
-  }
-
-  /** Adapts all states after the wall clock was changed by `us`. */
-  followClock(step: ClockStep): void {
-    for (let slot = 1; slot < this.keys.length; slot += 1) {
-      if (this.keys[slot] === undefined) continue;
-      const key = this.wholeOf(slot, 0);
-      mapLimits(this.limitsOf(slot), key, (limit, state) => followClock(limit, state, step));
-      this.#setMetadata(slot, key.metadata && followClockMetadata(metadataOf(key), step));
+    for (const entries of this.#entries?.[slot] ?? []) {
+      bytes += entries?.bytes ?? 0;
     }
+
+    this.#usage.bytes += bytes - (this.#extraBytes[slot] ?? 0);
+    this.#extraBytes[slot] = bytes;
   }
 
-  /**
-   * Checks the next `count` slots, and frees those with a state that is as if never used. This may move keys to other
-   * slots.
-   */
-  sweep(count: number, now: number): void {
-    for (let step = 0; step < count; step += 1) {
-      this.#hand += 1;
-      if (this.#hand >= this.keys.length) this.#hand = 1;
-      const slot = this.#hand;
-      if (this.keys[slot] === undefined || this.resetAfter(slot, now) > 0) continue;
-      this.remove(slot);
-      // Only if half of it stays free, so that a table of steady size does not shrink and grow in turn.
-      if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
-    }
-  }
-
-  /** Moves all keys to the first chunk, and releases the others. */
-  #shrink(): void {
-    const copies = [...this.#slots.entries()].map(([name, slot]) => {
-      const { numbers, at, ...rest } = this.wholeOf(slot, 0);
-      const denied = this.#denied.has(slot);
-      const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
-      const limits = this.limitsOf(slot);
-      this.remove(slot);
-      return { name, limits, state, denied };
-    });
-    for (const list of [this.keys, this.#chunks]) list.length = 1;
-    this.#denied = new SlotFlags();
-    for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
-    this.#entries = undefined;
-    this.#metadata = undefined;
-    this.#hand = 0;
-    this.shrinks += 1;
-    for (const { name, limits, state, denied } of copies) {
-      this.markDenied(this.insert(name, limits, state), denied);
-    }
-  }
-
-  /**
-   * Chooses a key to evict: of a few random ones that are not being limited, the one that resets first, since it loses
-   * least. Undefined if all of them are being limited, shared or kept.
-   */
-  victim(random: Random, now: number, isKept: (slot: number) => unknown): number | undefined {
-    let victim: number | undefined;
-    let min = Number.POSITIVE_INFINITY;
-    // Most slots are free after large keys have replaced small ones.
-    const draws = EVICTION_SAMPLES * Math.min(this.keys.length / (this.size + 1), 16);
-    for (let sample = 0; sample < draws; sample += 1) {
-      const slot = 1 + Math.floor(random.next() * (this.keys.length - 1));
-      if (this.keys[slot] === undefined) continue;
-      const resetAfter = this.resetAfter(slot, now);
-      // Reading the keys of all samples would take a third of the time of a new key.
-      if (resetAfter >= min || this.isShared(slot) || isKept(slot)) continue;
-      if (resetAfter === 0 || !this.isLimited(slot, now)) {
-        victim = slot;
-        min = resetAfter;
-      }
-    }
-    return victim;
-  }
-
-  /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
-  isLimited(slot: number, now: number): boolean {
-    if (this.#denied.has(slot)) return true;
-    const metadata = this.#metadata?.[slot];
-    if (metadata !== undefined && isLimiting(metadata, now)) return true;
-    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
-  }
-
-  /** Microseconds until the slot is as if never used. */
-  resetAfter(slot: number, now: number): number {
-    const limits = this.limitsOf(slot);
-    const state = this.stateOf(slot, now);
-    peek(limits, state, 0);
-    const { blockedUntil, inactiveUntil } = this.#metadata?.[slot] ?? NO_METADATA;
-    return Math.max(longestReset(limits, state), blockedUntil - now, inactiveUntil - now);
+  #writeState(slot: number, state: State): void {
+    const target = this.stateOf(slot, state.now);
+    copyNumbers(state, target, this.#width);
+    this.#setEntries(slot, state.entries);
+    this.#setMetadata(slot, metadataOf(state));
   }
 
   #setEntries(slot: number, entries: KeyEntries | undefined): void {
     if (entries === undefined && this.#entries === undefined) return;
+
     this.#entries ??= [];
     this.#entries[slot] = entries;
     this.weigh(slot);
   }
 
-  #bytesOf(name: CountName): number {
-    // A character takes 1 or 2 bytes.
-    return KEY_BYTES + 8 * this.#stride + (typeof name === "string" ? 2 * name.length : 0);
+  #metadataAt(slot: number): KeyMetadata {
+    return this.#metadata?.[slot] ?? NO_METADATA;
   }
 
-  #grow(): void {
-    this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#stride));
+  #setMetadata(slot: number, metadata: KeyMetadata | undefined): void {
+    const previous = this.#metadata?.[slot];
+    let next = metadata === undefined || isEmpty(metadata) ? undefined : metadata;
+    if (next === previous) return;
+
+    // Many keys have nothing but the same plan, so they share one object.
+    if (previous !== undefined && isChoiceOnly(previous))
+      this.#sharedValues.releaseChoice(previous);
+    if (next !== undefined && isChoiceOnly(next)) next = this.#sharedValues.retainChoice(next);
+
+    this.#becomeMixed();
+    this.#metadata ??= [];
+    this.#metadata[slot] = next;
+    this.weigh(slot);
+  }
+}
+
+/** Returns the size of a key without entries and metadata. A number takes 8 bytes, and a character up to 2. */
+export function bytesOfKey(key: CountName, width: number): number {
+  return KEY_BYTES + 8 * width + (typeof key === "string" ? 2 * key.length : 0);
+}
+
+/** Uses a loop, because subarray() would allocate a view for every key. */
+export function copyNumbers(from: State, to: State, width: number): void {
+  for (let index = 0; index < width; index += 1) {
+    to.numbers[to.at + index] = from.numbers[from.at + index]!;
   }
 }
 
 function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
   return blockUs === 0 && inactiveUntil === 0;
+}
+
+function isEmpty(metadata: KeyMetadata): boolean {
+  return metadata.choice === "" && isChoiceOnly(metadata);
 }

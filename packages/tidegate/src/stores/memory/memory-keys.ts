@@ -1,7 +1,9 @@
-// Operations on the keys of a memory store, under any policy: find, give back, charge, and change permits. Lua twin:
-// redis/lua/key-state.lua.
+// The steps from which the memory store builds its commands: peek at a key, charge it, give units back, and block it.
+// They work under any policy. Lua twin: redis/lua/key-state.lua.
+//
+// Each step takes a part: a policy, a key and a cost. Besides its counts, a key may have a ledger (key-ledgers.ts). It
+// lists the key's holds: units that open reservations have taken, and that may come back when these are settled.
 
-import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { consumed } from "../../algorithms/dispatch.ts";
 import {
@@ -13,15 +15,12 @@ import {
 } from "../../algorithms/state/holds.ts";
 import {
   chargeTo,
-  findPermit,
   freshEntries,
   freshState,
   giveBack,
   type Returned,
-  type releasePermit,
 } from "../../algorithms/state/key-state.ts";
-import { blockedFor, metadataOf } from "../../algorithms/state/metadata.ts";
-import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
+import { blockedFor } from "../../algorithms/state/metadata.ts";
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
@@ -30,74 +29,73 @@ import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyLedgers } from "./key-ledgers.ts";
-import { isShared, type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { isShared, type KeptKeys, type KeyLocation, type KeySpace, stateAt } from "./key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
+import type { RecordBounds } from "./records.ts";
+
+type PolicyKey = Pick<Part, "policy" | "key">;
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(MAX_WIDTH);
-
-/** The location of a part, found or created, and its answer. */
-export interface Located extends PartAnswer {
-  wait: number;
-  /** Empty until a peek fills it. */
-  readonly waits: number[];
-  blockedUs: number;
-  receipt: PartAnswer["receipt"];
-  holdsPermit: boolean;
-  held: number;
-  isBehind?: boolean;
-  readonly location: KeyLocation;
-  /** Whether the key is new in the store. */
-  readonly inserted: boolean;
-}
+/** The waiters get this share of the memory, and the ledgers get the rest. */
+const WAITERS_SHARE = 1 / 8;
 
 export class MemoryKeys {
   readonly space: KeySpace;
   readonly ledgers: KeyLedgers;
   readonly waiters: OldestWaiters;
-  /** Called with the net units that a key was charged; below 0 if units were given back. */
+  /** Gossip sets this hook to receive each charge. The units are negative if they were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
-  /** Measures the units that were given back, for `onCharge`. */
+  /** Measures the units that a key uses, to find how many were given back. It is required with `onCharge`. */
   usedOf: ((policy: Policy, keyState: State) => number) | undefined;
 
-  /** @param maxBytes maximum size of all ledgers and waiters. */
-  constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
-    this.space = keys;
-    this.ledgers = new KeyLedgers((7 * maxBytes) / 8, sweeps);
-    this.waiters = new OldestWaiters(maxBytes / 8, sweeps);
+  constructor(space: KeySpace, { maxBytes, sweeps }: RecordBounds) {
+    this.space = space;
+    this.ledgers = new KeyLedgers({ maxBytes: (1 - WAITERS_SHARE) * maxBytes, sweeps });
+    this.waiters = new OldestWaiters({ maxBytes: WAITERS_SHARE * maxBytes, sweeps });
   }
 
-  /** Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if it has a token bucket. */
-  keepRefunds(part: Part, us: number, now: number): readonly Refunds[] | undefined {
-    if (!hasBucket(part.policy)) return undefined;
-    const ledger = this.ledgers.open(part, now);
-    this.ledgers.remember(ledger, us, now);
-    return ledger.refunds;
+  /** Returns the answer that a request with this cost would get, and changes nothing. */
+  peek(part: Part, cost: number, now: number): PartAnswer {
+    const { policy, key } = part;
+    const state = this.space.read(policy, key, now);
+
+    const waits = new Array<number>(policy.limits.length);
+    const blockedUs = blockedFor(state);
+    const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
+    const held = this.heldFor(part, wait, now);
+    return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false, held };
   }
 
-  holdsOf({ policy, key }: Pick<Part, "policy" | "key">, now: number): readonly KeyHold[] {
-    return this.ledgers.find(policy, key, now)?.holds ?? [];
-  }
-
-  /** Returns the units of a key that are held, if a request for it has a wait. */
-  heldFor(part: Pick<Part, "policy" | "key">, wait: number, now: number): number {
-    return wait > 0 ? heldOf(this.holdsOf(part, now), now) : 0;
-  }
-
-  /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
-  changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
-    const ledger = this.ledgers.open(part, now);
-    const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
-    this.ledgers.remember({ ...ledger, holds }, change.held > 0 ? change.ends - now : 0, now);
-  }
-
-  /** Lua twin: levels.lua. */
+  /** Returns the spent units of each limit, without the held ones, if the policy has thresholds. Twin: levels.lua. */
   levelsOf(part: Part, now: number): KeyLevels {
     if (part.policy.thresholds === undefined) return [];
+
     const holds = this.holdsOf(part, now);
-    return mapLimits(part.policy.limits, this.peek(part, 0, now).state, (limit, state) => {
-      return Math.max(consumed(limit, state) - heldOf(holds, now, startOf(limit, state)), 0);
+    const keyState = this.peek(part, 0, now).state;
+    return mapLimits(part.policy.limits, keyState, (limit, state) => {
+      const held = heldOf(holds, now, startOf(limit, state));
+      return Math.max(consumed(limit, state) - held, 0);
     });
+  }
+
+  /** Charges the whole cost of a denied request as a debt. Like any take, it stores which limits the request chose. */
+  chargeDenied(part: Part, now: number): void {
+    const location = this.#findOrAdd(part, now);
+    if (!hasOnlyPermits(part.policy)) location.table.choose(location.slot, part.policy.choice);
+    this.#chargeAt(location, part, part.cost, now);
+  }
+
+  /** Charges the units that a reservation has used beyond its estimate, whether or not the limits allow them. */
+  chargeExcess(part: Part, units: number, now: number): void {
+    this.#chargeAt(this.#findOrAdd(part, now), part, units, now);
+  }
+
+  #chargeAt(location: KeyLocation, { policy, key }: Part, units: number, now: number): void {
+    chargeTo(policy.limits, stateAt(location, now), units);
+    location.table.weigh(location.slot);
+    this.space.trim(policy, [{ location }], now);
+    this.onCharge?.(policy, key, units);
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
@@ -106,132 +104,97 @@ export class MemoryKeys {
     const ledger = this.ledgers.find(policy, key, now);
     const state = this.advance(part, now);
     if (ledger !== undefined && returned.takenAt <= ledger.resetAt) return false;
-    const before = this.usedOf?.(policy, state);
+
+    const usedBefore = this.#measureUsed(policy, state);
     giveBack(policy.limits, state, returned, ledger?.refunds);
-    this.onCharge?.(policy, key, this.usedOf!(policy, state) - before!);
-    if (ledger !== undefined) this.ledgers.remember(ledger, 0, now);
+    this.onCharge?.(policy, key, this.#measureUsed(policy, state) - usedBefore);
+
+    if (ledger !== undefined) this.ledgers.update(ledger, now);
     return true;
   }
 
-  /** Charges units whether or not the limits allow them. */
-  charge(part: Part, units: number, now: number, storesChoice = false): void {
-    const { policy, key } = part;
-    const located = this.locate([part], now);
-    const { state, location } = located[0]!;
-    if (storesChoice && !hasOnlyPermits(policy))
-      location.table.choose(location.slot, policy.choice);
-    chargeTo(policy.limits, state, units);
-    location.table.weigh(location.slot);
-    this.space.trim(policy, located, now);
-    this.onCharge?.(policy, key, units);
+  #measureUsed(policy: Policy, state: State): number {
+    return this.usedOf?.(policy, state) ?? 0;
+  }
+
+  /** Blocks a key. Returns false if the store is full: the key then shares a count, and others must not be blocked. */
+  block(part: Part, forUs: number, now: number): boolean {
+    const location = this.#findOrAdd(part, now);
+    advanceState(part.policy, stateAt(location, now));
+    if (isShared(location)) return false;
+
+    location.table.block(location.slot, forUs, now);
+    return true;
   }
 
   unblock({ policy, key }: Part, now: number): void {
     const location = this.space.find(policy, key, now);
     if (location === undefined) return;
-    peek(policy.limits, stateAt(location, now), 0);
+
+    advanceState(policy, stateAt(location, now));
     location.table.unblock(location.slot);
   }
 
-  /** Blocks a key. Returns false if there is no room for it: a shared location belongs to many keys. */
-  block(part: Part, forUs: number, now: number): boolean {
-    const { location, state } = this.locate([part], now)[0]!;
-    peek(part.policy.limits, state, 0);
-    if (!isShared(location)) location.table.block(location.slot, forUs, now);
-    return !isShared(location);
-  }
-
-  /** Answers for a cost, and changes nothing. */
-  peek(part: Part, cost: number, now: number): PartAnswer {
-    const { policy, key } = part;
-    const state = this.space.read(policy, key, now);
-    const waits = new Array<number>(policy.limits.length);
-    const blockedUs = blockedFor(state);
-    const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
-    const held = this.heldFor(part, wait, now);
-    return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false, held };
-  }
-
   /**
-   * Brings a key's state to now, and evicts no other key for it. For a missing key, this is an empty state that is not
-   * stored, or a shared one if there is no room.
+   * Brings a key's state to the present, and returns it. It adds no key: a missing one gets an empty state that is not
+   * stored, or its shared count if the store is full.
    */
   advance({ policy, key }: Part, now: number): State {
-    const ownLocation = this.space.find(policy, key, now);
-    const location =
-      ownLocation ??
-      (this.space.hasRoom(policy, now) ? undefined : this.space.findShared(policy, key, now));
+    let location = this.space.find(policy, key, now);
+    if (location === undefined && !this.space.hasRoom(policy, now)) {
+      location = this.space.findShared(policy, key, now);
+    }
+
     const state = location === undefined ? freshState(policy.limits, now) : stateAt(location, now);
-    peek(policy.limits, state, 0);
+    advanceState(policy, state);
     return state;
   }
 
+  /** Adds a key with an unused state. If there is no room, returns the count that it shares with other keys. */
+  add({ policy, key }: Part, now: number, kept?: KeptKeys): KeyLocation {
+    const state = createState(ZEROS, now, freshEntries(policy.limits));
+    return this.space.add(policy, key, state, kept);
+  }
+
+  #findOrAdd(part: Part, now: number): KeyLocation {
+    return this.space.find(part.policy, part.key, now) ?? this.add(part, now);
+  }
+
+  holdsOf({ policy, key }: PolicyKey, now: number): readonly KeyHold[] {
+    return this.ledgers.find(policy, key, now)?.holds ?? [];
+  }
+
+  /** Returns the held units of a key. Only a denial needs them, so without a wait it skips the search and returns 0. */
+  heldFor(part: PolicyKey, wait: number, now: number): number {
+    return wait > 0 ? heldOf(this.holdsOf(part, now), now) : 0;
+  }
+
+  /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
+  changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
+    const ledger = this.ledgers.open(part, now);
+    const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
+    const neededUs = change.held > 0 ? change.ends - now : 0;
+    this.ledgers.keep({ ...ledger, holds }, neededUs, now);
+  }
+
   /**
-   * Finds, releases or extends a permit. It is at the key's own location, or at the one that the key shared if it found
-   * no room. Returns the result of `visit` there.
+   * Tracks a key's refunds for as long as taken units may be given back, and returns those so far. Only token buckets
+   * need that: algorithms/state/refunds.ts has the reason.
    */
-  #visitPermit<Result extends boolean | PermitHeld | undefined>(
-    { policy, key }: Part,
-    permit: string,
-    visit: (...args: Parameters<typeof releasePermit>) => Result,
-    now: number,
-  ): Result | undefined {
-    const at = (location: KeyLocation | undefined) => {
-      if (location === undefined) return undefined;
-      const state = stateAt(location, now);
-      peek(policy.limits, state, 0);
-      return visit(policy.limits, state, permitName(location, key, permit));
-    };
-    return at(this.space.find(policy, key, now)) || at(this.space.findShared(policy, key, now));
-  }
+  keepRefunds(part: Part, forUs: number, now: number): readonly Refunds[] | undefined {
+    if (!hasTokenBucket(part.policy)) return undefined;
 
-  findPermit(part: Part, permit: string, now: number): PermitHeld | undefined {
-    return part.policy.hasPermits ? this.#visitPermit(part, permit, findPermit, now) : undefined;
-  }
-
-  /** Releases or extends a permit. If the key does not hold it, even under inactive limits, nothing changes. */
-  changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
-    const { policy, key } = part;
-    const location = this.space.findAnywhere(policy, key);
-    const isSame =
-      location === undefined || sameRules(location.table.limitsOf(location.slot), policy.limits);
-    // Under other limits, the permit must outlast the conversion.
-    const state = isSame ? location && stateAt(location, now) : this.space.read(policy, key, now);
-    const hasPermit = (stored: unknown) =>
-      stored instanceof Permits && (stored.find(permit)?.expiresAt ?? 0) > now;
-    const isHeld =
-      state !== undefined &&
-      (state.entries?.some(hasPermit) ||
-        metadataOf(state).inactive.some(({ entries }) => hasPermit(entries?.[0])));
-    const mayHold = isHeld || (policy.hasPermits && this.space.hasShared(policy, key));
-    return mayHold && this.#visitPermit(part, permit, change, now) === true;
-  }
-
-  /** Finds or creates a location for every part, and never evicts one part for another. */
-  locate(parts: readonly Part[], now: number): Located[] {
-    const located: Located[] = [];
-    for (const { policy, key } of parts) {
-      const known = this.space.find(policy, key, now);
-      const location =
-        known ??
-        this.space.add(policy, key, createState(ZEROS, now, freshEntries(policy.limits)), located);
-      located.push({
-        location,
-        state: stateAt(location, now),
-        wait: 0,
-        waits: new Array(policy.limits.length),
-        blockedUs: 0,
-        receipt: undefined,
-        holdsPermit: false,
-        held: 0,
-        inserted: known === undefined && !isShared(location),
-      });
-    }
-    return located;
+    const ledger = this.ledgers.open(part, now);
+    this.ledgers.keep(ledger, forUs, now);
+    return ledger.refunds;
   }
 }
 
-/** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */
-export function hasBucket({ limits }: Policy): boolean {
+/** Brings the numbers of a state to its `now`, as a peek at a cost of 0 does. */
+export function advanceState({ limits }: Policy, keyState: State): void {
+  peek(limits, keyState, 0);
+}
+
+export function hasTokenBucket({ limits }: Policy): boolean {
   return limits.some(({ algorithm }) => algorithm === "token-bucket");
 }

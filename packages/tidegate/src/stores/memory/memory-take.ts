@@ -1,4 +1,7 @@
-// Takes the costs of several parts in memory, all or nothing. Lua twin: redis/lua/take.lua.
+// Takes the costs of several parts in memory, all or nothing. A part is a cost for one key of one policy. The take
+// first finds the wait of each part, and charges them only if none has to wait. Lua twin: redis/lua/take.lua.
+//
+// A policy in shadow mode never denies the take. If it is over its limit, only its own part is not charged.
 
 import { peek } from "../../algorithms/decide.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
@@ -10,135 +13,201 @@ import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
+import type { PartAnswer } from "../part-answer.ts";
 import { recordDenial } from "./certain-excess.ts";
-import { isShared, permitName } from "./key-space.ts";
-import type { Located, MemoryKeys } from "./memory-keys.ts";
+import { isShared, type KeyLocation, permitName, stateAt } from "./key-space.ts";
+import type { MemoryKeys } from "./memory-keys.ts";
 
-type Take = Omit<TakeCommand, "kind">;
-
-/** Takes the costs of all parts, or none. The states in the answers are valid until the next operation. */
-export function takeParts(keys: MemoryKeys, command: Take, now: number): Located[] {
-  const { parts } = command;
-  const located = keys.locate(parts, now);
-  const isAllowed = findWaits(keys, command, located, now);
-  for (let index = 0; index < parts.length; index += 1) {
-    const part = parts[index]!;
-    if (command.waiter !== undefined) keys.waiters.record(command.waiter, part, isAllowed, now);
-    const found = located[index]!;
-    if (command.waiter !== undefined && found.wait > 0)
-      found.isBehind = keys.waiters.isBehind(command.waiter, part, now);
-    const { table, slot } = found.location;
-    // In shadow mode, a part with a wait is allowed, but not taken.
-    const isCharged = isAllowed && found.wait === 0 && takePart(keys, command, part, found, now);
-    found.held = keys.heldFor(part, found.wait, now);
-    // A new key stays only if it has something to store.
-    if (found.inserted && !isCharged && found.blockedUs === 0) table.remove(slot);
-    if (!found.inserted && part.cost > 0 && found.wait !== Number.POSITIVE_INFINITY)
-      table.markDenied(slot, found.wait > 0);
-  }
-  keys.space.trim(parts[0]!.policy, located, now);
-  return located;
+/** The answer for one part. For speed, the steps of a take fill in this one object instead of copying it. */
+export interface TakeAnswer extends PartAnswer {
+  readonly part: Part;
+  readonly location: KeyLocation;
+  /** Whether this take has added the key to the store. */
+  readonly isNewKey: boolean;
+  wait: number;
+  readonly waits: number[];
+  blockedUs: number;
+  receipt: PartAnswer["receipt"];
+  holdsPermit: boolean;
+  held: number;
+  isBehind?: boolean;
 }
 
-/** Writes the wait of each part into `located`. Returns whether all parts are allowed. */
-function findWaits(
-  keys: MemoryKeys,
-  { parts, deniedUs, waiter }: Take,
-  located: readonly Located[],
-  now: number,
-): boolean {
-  let isAllowed = true;
-  let isJoined = false;
-  for (let index = 0; index < parts.length; index += 1) {
-    const { policy, cost } = parts[index]!;
-    const found = located[index]!;
-    const wait = peek(policy.limits, found.state, cost, found.waits);
-    found.blockedUs = blockedFor(found.state);
-    found.wait = Math.max(wait, deniedUs?.[index] ?? 0, found.blockedUs);
-    if (waiter !== undefined && !policy.shadow) awaitSlots(parts[index]!, found);
-    if (waiter !== undefined) found.wait ||= keys.waiters.yieldFor(waiter, parts[index]!, now);
-    if (found.wait > 0 && !policy.shadow) isAllowed = false;
-    if (found.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
+/** Returns an answer for each part. Their states point into the store, and are valid until its next operation. */
+export function takeParts(keys: MemoryKeys, command: TakeCommand, now: number): TakeAnswer[] {
+  const { parts, waiter } = command;
+  const answers = locateKeys(keys, parts, now);
+
+  for (let index = 0; index < answers.length; index += 1) {
+    findWait(keys, command, answers[index]!, command.deniedUs?.[index] ?? 0);
   }
-  if (isJoined) joinUnits(keys, parts, located, now);
-  return isAllowed;
+  const isAllowed = !answers.some(deniesTake);
+  if (answers.some(affectsOtherUnits)) shareDenials(keys, answers, now);
+
+  for (const answer of answers) {
+    const { part } = answer;
+    if (waiter !== undefined) {
+      if (isAllowed) keys.waiters.remove(waiter, part, now);
+      else keys.waiters.add(waiter, part, now);
+      if (answer.wait > 0) answer.isBehind = keys.waiters.isBehind(waiter, part, now);
+    }
+
+    const isTaken = isAllowed && answer.wait === 0;
+    if (isTaken) takePart(keys, command, answer, now);
+    answer.held = keys.heldFor(part, answer.wait, now);
+    updateSlot(answer, isTaken && changesCounts(command, part));
+  }
+
+  keys.space.trim(parts[0]!.policy, answers, now);
+  return answers;
 }
 
-/** Extends the waits of a waiter's part until its slot in each leaky bucket is due. */
-function awaitSlots({ policy: { limits }, cost }: Part, found: Located): void {
-  for (const [index, limit] of limits.entries()) {
-    if (limit.algorithm !== "leaky-bucket") continue;
-    const wait = waitForSlot(limit, stateOfLimit(limits, found.state, index), cost);
-    found.waits[index] = Math.max(found.waits[index]!, wait);
-    found.wait = Math.max(found.wait, wait);
-  }
-}
-
-/** Takes the cost of a part, and writes its receipt. Returns whether that has changed the key. */
-function takePart(
-  keys: MemoryKeys,
-  command: Take,
-  part: Part,
-  found: Located,
-  now: number,
-): boolean {
-  const { permit = "", freshPermit, receiptUs = 0, record } = command;
-  const { policy, key, cost } = part;
-  const { location, state } = found;
-  // Without a permit, concurrency limits give nothing.
-  const isCharged = cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
-  const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
-  found.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
-  const name = found.holdsPermit
-    ? permitName(location, key, freshPermit ? permit : ownCopy(permit))
-    : "";
-  keys.onCharge?.(policy, key, cost);
-  if (isCharged) location.table.choose(location.slot, policy.choice);
-  found.receipt = takeFrom(policy.limits, state, { cost, permit: name }, refunds);
-  if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
-    const at = latestStart(policy.limits, state);
-    const { ttlUs } = record;
-    found.receipt = { ...found.receipt, holdAt: at };
-    keys.changeHold(
+/** Finds or adds the key of each part, and never evicts one of them to make room for another. */
+function locateKeys(keys: MemoryKeys, parts: readonly Part[], now: number): TakeAnswer[] {
+  const answers: TakeAnswer[] = [];
+  for (const part of parts) {
+    const known = keys.space.find(part.policy, part.key, now);
+    const location = known ?? keys.add(part, now, answers);
+    answers.push({
       part,
-      { at, ends: now + ttlUs, ttlUs, held: cost },
-      Number.POSITIVE_INFINITY,
-      now,
-    );
+      location,
+      isNewKey: known === undefined && !isShared(location),
+      state: stateAt(location, now),
+      wait: 0,
+      waits: new Array(part.policy.limits.length),
+      blockedUs: 0,
+      receipt: undefined,
+      holdsPermit: false,
+      held: 0,
+    });
   }
-  location.table.weigh(location.slot);
-  return isCharged;
+  return answers;
+}
+
+/** Fills in how long a part must wait: for its limits, for a block, and in schedule() for its turn. */
+function findWait(
+  keys: MemoryKeys,
+  { waiter }: TakeCommand,
+  answer: TakeAnswer,
+  minWaitUs: number,
+): void {
+  const { part, state } = answer;
+  const waitForLimits = peek(part.policy.limits, state, part.cost, answer.waits);
+  answer.blockedUs = blockedFor(state);
+  answer.wait = Math.max(waitForLimits, minWaitUs, answer.blockedUs);
+  if (waiter === undefined) return;
+
+  if (!part.policy.shadow) waitForLeakyBuckets(answer);
+  if (answer.wait === 0) answer.wait = keys.waiters.yieldFor(waiter, part, state.now);
+}
+
+/** A leaky bucket allows other requests with a delay. A waiter is denied instead, until its slot is due. */
+function waitForLeakyBuckets(answer: TakeAnswer): void {
+  const { policy, cost } = answer.part;
+  for (const [index, limit] of policy.limits.entries()) {
+    if (limit.algorithm !== "leaky-bucket") continue;
+
+    const wait = waitForSlot(limit, stateOfLimit(policy.limits, answer.state, index), cost);
+    answer.waits[index] = Math.max(answer.waits[index]!, wait);
+    answer.wait = Math.max(answer.wait, wait);
+  }
+}
+
+function deniesTake({ part, wait }: TakeAnswer): boolean {
+  return wait > 0 && !part.policy.shadow;
+}
+
+function affectsOtherUnits({ part, wait }: TakeAnswer): boolean {
+  return wait > 0 && (part.policy.shadow || part.policy.blockUs > 0);
 }
 
 /**
- * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, a certain excess
- * blocks all, unless the cost is above a limit: no wait would allow it. A shared location belongs to many keys.
+ * A policy may count several units for a key, such as requests and tokens, and each is a part of its own. If one of
+ * them is denied, shadow mode charges none of them, and `blockFor` blocks all of them.
  */
-function joinUnits(
-  keys: MemoryKeys,
-  parts: readonly Part[],
-  located: readonly Located[],
-  now: number,
-): void {
-  for (const indexes of groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
-    const wait = Math.max(...indexes.map((index) => located[index]!.wait));
-    const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
+function shareDenials(keys: MemoryKeys, answers: readonly TakeAnswer[], now: number): void {
+  for (const units of groupBy(answers, ({ part }) => nameOfKey(part)).values()) {
+    const wait = Math.max(...units.map((unit) => unit.wait));
+    if (wait === 0) continue;
+
+    // A block is not renewed while it lasts. A cost above the limit starts none, since no wait would allow that cost.
+    const blockedUs = Math.max(...units.map((unit) => unit.blockedUs));
     const mayBlock = blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
-    const blockable = indexes.filter(
-      (index) =>
-        mayBlock && parts[index]!.policy.blockUs > 0 && !isShared(located[index]!.location),
-    );
-    const isCertain = blockable
-      .map((index) => recordDenial(keys, parts[index]!, located[index]!))
-      .includes(true);
-    for (const index of indexes) {
-      const { shadow, blockUs } = parts[index]!.policy;
-      if (wait === 0 || (!shadow && blockUs === 0)) continue;
-      const found = located[index]!;
-      found.blockedUs = isCertain && blockable.includes(index) ? blockUs : blockedUs;
-      if (found.blockedUs > blockedUs)
-        found.location.table.block(found.location.slot, blockUs, now);
-      found.wait = Math.max(shadow ? wait : found.wait, found.blockedUs);
+    const newlyBlocked = mayBlock ? blockOnCertainExcess(keys, units, now) : [];
+
+    for (const unit of units) {
+      const { shadow, blockUs } = unit.part.policy;
+      if (!shadow && blockUs === 0) continue;
+      unit.blockedUs = newlyBlocked.includes(unit) ? blockUs : blockedUs;
+      unit.wait = Math.max(shadow ? wait : unit.wait, unit.blockedUs);
     }
+  }
+}
+
+/** Blocks the units of a key if one of them has certainly exceeded a limit. Returns the units that it has blocked. */
+function blockOnCertainExcess(
+  keys: MemoryKeys,
+  units: readonly TakeAnswer[],
+  now: number,
+): TakeAnswer[] {
+  // In a full store, many keys share a count. A block there would hit all of them.
+  const blockable = units.filter(
+    ({ part, location }) => part.policy.blockUs > 0 && !isShared(location),
+  );
+
+  let isCertain = false;
+  for (const unit of blockable) {
+    const hasExceeded = recordDenial(keys, unit);
+    isCertain ||= hasExceeded;
+  }
+  if (!isCertain) return [];
+
+  for (const { part, location } of blockable) {
+    location.table.block(location.slot, part.policy.blockUs, now);
+  }
+  return blockable;
+}
+
+/** Charges the cost of a part, and fills in its receipt, with which the units can be given back. */
+function takePart(keys: MemoryKeys, command: TakeCommand, answer: TakeAnswer, now: number): void {
+  const { permit = "", freshPermit, receiptUs = 0, record } = command;
+  const { part, location, state } = answer;
+  const { policy, key, cost } = part;
+  const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
+
+  answer.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
+  let storedPermit = "";
+  if (answer.holdsPermit) {
+    // The caller's id may be a slice of a long string, which it would keep in memory.
+    storedPermit = permitName(location, key, freshPermit ? permit : ownCopy(permit));
+  }
+
+  keys.onCharge?.(policy, key, cost);
+  if (changesCounts(command, part)) location.table.choose(location.slot, policy.choice);
+  answer.receipt = takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
+
+  // The units of a reservation count as held until it is settled.
+  if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
+    const { ttlUs } = record;
+    const hold = { at: latestStart(policy.limits, state), ends: now + ttlUs, ttlUs, held: cost };
+    const afterAnyReset = Number.POSITIVE_INFINITY;
+    keys.changeHold(part, hold, afterAnyReset, now);
+    answer.receipt = { ...answer.receipt, holdAt: hold.at };
+  }
+  location.table.weigh(location.slot);
+}
+
+/** Without a permit, a concurrency limit must have room, but counts nothing. */
+function changesCounts({ permit = "" }: TakeCommand, { policy, cost }: Part): boolean {
+  return cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
+}
+
+/** Removes a new key that has nothing to store. Marks a known key that was denied, which protects it from eviction. */
+function updateSlot(answer: TakeAnswer, wasCharged: boolean): void {
+  const { table, slot } = answer.location;
+  if (answer.isNewKey) {
+    if (!wasCharged && answer.blockedUs === 0) table.remove(slot);
+  } else if (answer.part.cost > 0 && answer.wait !== Number.POSITIVE_INFINITY) {
+    table.markDenied(slot, answer.wait > 0);
   }
 }

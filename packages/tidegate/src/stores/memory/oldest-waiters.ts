@@ -1,69 +1,94 @@
-// The oldest waiter of each key, so that limiters take turns in schedule(). Lua twin: redis/lua/oldest-waiters.lua.
-// See docs/design/waiting.md.
+// Lets limiters take turns in schedule(). Each limiter queues its own waiting jobs, but cannot see those of the others.
+// So the store records the oldest waiter of each key, and briefly denies younger waiters of other limiters, even if the
+// key has room. See docs/design/waiting.md. Lua twin: redis/lua/oldest-waiters.lua.
+//
+// Only a part with `keepUs` takes turns. That is how long its record lasts after a denial: until the waiter's next try.
 
 import { countedKey, ownCopy } from "../../policy/counted-key.ts";
 import { LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";
 import type { Part, TakeWaiter } from "../../ports/store.ts";
-import { Records, type Remembered, recordName } from "./records.ts";
+import { type RecordBounds, Records, recordName, type StoredRecord } from "./records.ts";
 
 /** The range of the wait of a request that yields, in microseconds. */
 const MIN_YIELD_US = 5_000;
 const MAX_YIELD_US = 100_000;
+/** Size of a record without its strings, in bytes. */
+const WAITER_BYTES = 240;
 
-export interface OldestWaiter extends Remembered<OldestWaiter> {
+/** All times are in microseconds. */
+export interface WaiterData {
+  readonly name: string;
+  /** The id of the waiter's limiter. */
   readonly id: string;
-  /** When it began to wait, in microseconds. */
+  /** When it began to wait. */
   readonly since: number;
+  /** Only waiters that are younger by more than this yield to it. */
   readonly headStartUs: number;
+  /** LATE_MS after the waiter's next try, in case that try is delayed. */
+  expiresAt: number;
 }
+
+interface OldestWaiter extends WaiterData, StoredRecord<OldestWaiter> {}
 
 export class OldestWaiters {
   readonly records: Records<OldestWaiter>;
 
-  constructor(maxBytes: number, sweeps: boolean) {
-    this.records = new Records(maxBytes, sweeps);
+  constructor(bounds: RecordBounds) {
+    this.records = new Records(bounds);
   }
 
   /** Returns the microseconds for which a part yields to an older waiter of another limiter; 0 if there is none. */
   yieldFor({ id, waitedUs }: TakeWaiter, part: Part, now: number): number {
-    const oldest = part.keepUs === undefined ? undefined : this.#find(nameOfWaiter(part), now);
+    const oldest = this.#find(part, now);
     if (oldest === undefined || oldest.id === id) return 0;
-    if (oldest.since + oldest.headStartUs >= now - waitedUs) return 0;
-    // A record outlasts the waiter's next try by LATE_MS, in case that try is delayed.
-    const untilRetryUs = oldest.expiresAt - 1_000 * LATE_MS - now;
-    return Math.min(Math.max(untilRetryUs, MIN_YIELD_US), MAX_YIELD_US);
+
+    const isClearlyOlder = oldest.since + oldest.headStartUs < now - waitedUs;
+    if (!isClearlyOlder) return 0;
+
+    const untilItsNextTryUs = oldest.expiresAt - 1_000 * LATE_MS - now;
+    return Math.min(Math.max(untilItsNextTryUs, MIN_YIELD_US), MAX_YIELD_US);
   }
 
-  /** Whether another limiter has recorded a waiter for a part that is at least as old. */
+  /** Whether another limiter has a waiter for the part that is at least as old. */
   isBehind({ id, waitedUs }: TakeWaiter, part: Part, now: number): boolean {
-    const oldest = part.keepUs === undefined ? undefined : this.#find(nameOfWaiter(part), now);
+    const oldest = this.#find(part, now);
     return oldest !== undefined && oldest.id !== id && oldest.since <= now - waitedUs;
   }
 
-  /** Records a denied waiter, unless an older one is recorded. Removes an allowed one. */
-  record(
-    { id, waitedUs, headStartUs }: TakeWaiter,
-    part: Part,
-    isAllowed: boolean,
-    now: number,
-  ): void {
-    if (part.keepUs === undefined) return;
-    const name = nameOfWaiter(part);
-    const since = now - waitedUs;
-    const oldest = this.#find(name, now);
-    const isOldest = oldest === undefined || oldest.id === id || since < oldest.since;
-    const mayWrite = isAllowed ? oldest?.id === id : isOldest && part.keepUs !== 0;
-    if (!mayWrite) return;
-    const expiresAt = isAllowed ? now : now + part.keepUs + 1_000 * LATE_MS;
-    const bytes = 240 + 2 * (name.length + id.length);
-    const waiter = { name, id: ownCopy(id), since, headStartUs, expiresAt, bytes };
-    this.records.set({ ...waiter, before: undefined, after: undefined }, now);
+  /** Records a denied waiter, unless another limiter has an older one. With a `keepUs` of 0, it only yields. */
+  add(waiter: TakeWaiter, part: Part, now: number): void {
+    if (part.keepUs === undefined || part.keepUs === 0) return;
+    if (this.isBehind(waiter, part, now)) return;
+
+    const saved = {
+      name: nameOfWaiter(part),
+      id: ownCopy(waiter.id),
+      since: now - waiter.waitedUs,
+      headStartUs: waiter.headStartUs,
+      expiresAt: now + part.keepUs + 1_000 * LATE_MS,
+    };
+    const bytes = WAITER_BYTES + 2 * (saved.name.length + saved.id.length);
+    this.records.set({ ...saved, bytes, before: undefined, after: undefined }, now);
   }
 
-  #find(name: string, now: number): OldestWaiter | undefined {
-    const oldest = this.records.find(name, now);
-    // It ends later only if the clock was stepped back.
-    return oldest && oldest.expiresAt <= now + 1_000 * (MAX_KEEP_MS + LATE_MS) ? oldest : undefined;
+  /** Removes the record of a limiter whose waiter was allowed. */
+  remove({ id }: TakeWaiter, part: Part, now: number): void {
+    const oldest = this.#find(part, now);
+    if (oldest?.id === id) this.records.delete(oldest.name);
+  }
+
+  /** Stores a waiter from a database. It stays for only one transaction, so its size does not count. */
+  restore(saved: WaiterData): void {
+    this.records.restore({ ...saved, bytes: 0, before: undefined, after: undefined });
+  }
+
+  #find(part: Part, now: number): OldestWaiter | undefined {
+    if (part.keepUs === undefined) return undefined;
+
+    // After a step back of the clock, a record may seem to last longer than any waiter could ask for. Ignore it then.
+    const oldest = this.records.find(nameOfWaiter(part), now);
+    const latestExpiry = now + 1_000 * (MAX_KEEP_MS + LATE_MS);
+    return oldest !== undefined && oldest.expiresAt <= latestExpiry ? oldest : undefined;
   }
 }
 

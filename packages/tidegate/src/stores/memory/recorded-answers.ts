@@ -1,5 +1,5 @@
-// The answers stored under request ids in memory, so that a retry with the same id is charged once, and an estimate
-// can be settled. Lua twin: redis/lua/records.lua.
+// An answer that the memory store keeps under a request id, the idempotency key. A retry with the same id gets this
+// answer and is not charged again, and a reservation is settled against it. Lua twin: redis/lua/records.lua.
 
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -9,106 +9,155 @@ import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
 import { recordName } from "./records.ts";
 
 /**
- * Rows and files store these strings. "undone": its units were given back, and the
- * id then answers a denial.
+ * An allowed request may later be "settled" with its true cost, or "undone" by a rollback, after which its id answers
+ * a denial. Databases and files store these strings.
  */
-type RecordStatus = "allowed" | "denied" | "settled" | "undone";
+export type RecordStatus = "allowed" | "denied" | "settled" | "undone";
 
-/** A request other than a take of one part. */
-interface RecordedRequest {
-  /** From identifyRequest(). */
+interface RequestIdentity {
+  /** From identifyRequest(). A retry must have the same. */
   readonly asked: string;
   readonly parts: readonly Pick<Part, "policy" | "key">[];
 }
 
-interface NewRecord extends RecordedRequest {
+interface RequestToRecord extends RequestIdentity {
+  readonly id: string;
   readonly parts: readonly Part[];
   readonly ttlUs: number;
 }
 
-/** A part of a record, with its answer. */
+/** A policy, a key and a cost of the request, with the answer for them. */
 export interface RecordedPart extends Part {
   readonly answer: PartAnswer;
 }
 
+// The layout of a record's numbers. From FIRST_PART on, each part has its cost, and then its answer from writePart().
+const EXPIRES_AT = 0;
+const TTL_US = 1;
+const ANSWERED_AT = 2;
+const FIRST_PART = 3;
+
 /** Sizes in memory, in bytes, as measured: of a record without its strings and numbers, and of each part of a list. */
 const RECORD_BYTES = 190;
 const PART_BYTES = 120;
-/** A policy with the limits of a request may exist for one record alone. Its size, by character of its `choice`. */
-const CHOICE_BYTES = 20;
+/** If a request brings its own limits, their policy may exist for one record alone. Its size grows with `choice`. */
+const BYTES_PER_CHOICE_CHARACTER = 20;
 
-/** Returns the name of the record under an id. All units of a policy share it. */
+/** Returns the name of the record under an id, from the first part of its request. All units of a policy share it. */
 export function nameOfRecord({ policy, key }: Part, id: string): string {
   return recordName(withoutUnit(policy.name), key, id);
 }
 
-/** An answer stored under a request id. It has few fields, because there may be millions. */
-export class Recorded {
+/** There may be millions of these, so a record has few fields, and packs all its numbers into one array. */
+export class RecordedAnswer {
   readonly name: string;
-  before: Recorded | undefined;
-  after: Recorded | undefined;
-  status: RecordStatus = "allowed";
-  /** For a take of one part, its policy. */
-  readonly #request: Policy | RecordedRequest;
-  /** The expiry, the ttl, the instant of the answer, and for each part its cost and its answer. */
+  /** The links of the list in Records. */
+  before: RecordedAnswer | undefined;
+  after: RecordedAnswer | undefined;
+  #status: RecordStatus;
+  /** The usual request is a take of one part. Its key is in the name and its cost in the numbers: a policy suffices. */
+  readonly #request: Policy | RequestIdentity;
   readonly #numbers: number[];
 
   /** @param answers by part. Their states must not have changed since `now`. */
-  constructor(id: string, request: NewRecord, answers: readonly PartAnswer[], now: number) {
-    const { asked, parts, ttlUs } = request;
+  constructor(
+    request: RequestToRecord,
+    status: RecordStatus,
+    answers: readonly PartAnswer[],
+    now: number,
+  ) {
+    const { id, asked, parts, ttlUs } = request;
     const first = parts[0]!;
     this.name = nameOfRecord(first, id);
+    this.#status = status;
+
     const numbers = [now + ttlUs, ttlUs, now];
     for (const [index, { policy, cost }] of parts.entries()) {
       numbers.push(cost);
       writePart(numbers, policy, answers[index]!);
     }
-    // The copy has no spare room.
+    // An array that has grown keeps spare capacity. Its copy has none.
     this.#numbers = numbers.slice();
-    const copy = ({ policy, key }: Part) => ({ policy, key: ownCopy(key) });
-    this.#request =
-      asked === `${first.cost}` ? first.policy : { asked: ownCopy(asked), parts: parts.map(copy) };
+
+    const isTakeOfOnePart = asked === `${first.cost}`;
+    this.#request = isTakeOfOnePart ? first.policy : copyIdentity(request);
+  }
+
+  get status(): RecordStatus {
+    return this.#status;
   }
 
   get expiresAt(): number {
-    return this.#numbers[0]!;
+    return this.#numbers[EXPIRES_AT]!;
   }
 
   set expiresAt(instant: number) {
-    this.#numbers[0] = instant;
+    this.#numbers[EXPIRES_AT] = instant;
   }
 
   get ttlUs(): number {
-    return this.#numbers[1]!;
+    return this.#numbers[TTL_US]!;
   }
 
+  /** When the request was answered. */
   get at(): number {
-    return this.#numbers[2]!;
+    return this.#numbers[ANSWERED_AT]!;
   }
 
   get asked(): string {
-    return "asked" in this.#request ? this.#request.asked : `${this.#numbers[3]}`;
+    return "asked" in this.#request ? this.#request.asked : `${this.#numbers[FIRST_PART]}`;
   }
 
+  /** The size in memory. A character takes up to 2 bytes, and a number 8. */
   get bytes(): number {
     const request = this.#request;
-    // A character takes 1 or 2 bytes.
     let bytes = RECORD_BYTES + 2 * this.name.length + 8 * this.#numbers.length;
-    if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;
+    if (!("asked" in request)) return bytes + bytesOfChoice(request);
+
     for (const { policy, key } of request.parts) {
-      bytes += PART_BYTES + 2 * key.length + CHOICE_BYTES * policy.choice.length;
+      bytes += PART_BYTES + 2 * key.length + bytesOfChoice(policy);
     }
     return bytes + 2 * request.asked.length;
   }
 
-  /** @param firstKey the key in the record's name. */
+  /**
+   * Unpacks the parts of the request with their answers.
+   * @param firstKey the key in the record's name.
+   */
   parts(firstKey: string): RecordedPart[] {
     const request = this.#request;
     const parts = "asked" in request ? request.parts : [{ policy: request, key: firstKey }];
-    const reader = { numbers: this.#numbers, position: 3 };
+
+    const reader = { numbers: this.#numbers, position: FIRST_PART };
     return parts.map(({ policy, key }) => {
       const cost = next(reader);
       return { policy, key, cost, answer: readPart(reader, policy, cost, this.at) };
     });
   }
+
+  settle(): void {
+    this.#status = "settled";
+  }
+
+  /** Marks the take as rolled back. Retries are denied until `deniedUntil` at most, and then decided anew. */
+  undo(deniedUntil: number): void {
+    this.#status = "undone";
+    this.expiresAt = Math.min(this.expiresAt, deniedUntil);
+  }
+
+  restartTtl(now: number): void {
+    this.expiresAt = now + this.ttlUs;
+  }
+}
+
+/** Copies the strings, because one that is a slice of a request's body would keep the whole body in memory. */
+function copyIdentity({ asked, parts }: RequestIdentity): RequestIdentity {
+  return {
+    asked: ownCopy(asked),
+    parts: parts.map(({ policy, key }) => ({ policy, key: ownCopy(key) })),
+  };
+}
+
+function bytesOfChoice({ choice }: Policy): number {
+  return BYTES_PER_CHOICE_CHARACTER * choice.length;
 }

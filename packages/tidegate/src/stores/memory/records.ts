@@ -1,98 +1,127 @@
-// Bounded storage in memory for data with an expiry, such as the answers under request ids. If it is full, the oldest
-// records are dropped first. A repeated request is then charged again, never less.
+// A map with a bound on its memory, for data that expires, such as the answers under request ids. It has no timer: each
+// new record sweeps a few old ones. If it is full, the oldest records are dropped before they expire. A retry of such a
+// request is then charged again, so the error is never in the caller's favour.
 
 import { type Linked, LinkedList } from "../../algorithms/state/linked-list.ts";
 import { LargeMap } from "../../platform/large-map.ts";
 
-/** A record that expires at `expiresAt`, in microseconds. */
-export interface Remembered<Value> extends Linked<Value> {
+export interface StoredRecord<Value> extends Linked<Value> {
   /** From recordName(). */
   readonly name: string;
+  /** In microseconds. */
   expiresAt: number;
   /** Its size in memory, in bytes. It must not change while the record is stored. */
   readonly bytes: number;
 }
 
-/** Oldest records checked for expiry with each new one. */
-const SWEEP = 2;
+export interface RecordBounds {
+  readonly maxBytes: number;
+  /** If false, expired records stay until their room is needed. */
+  readonly sweeps: boolean;
+}
 
-/** Records by name. */
-export class Records<Value extends Remembered<Value>> {
-  readonly #maxBytes: number;
-  readonly #sweeps: boolean;
-  readonly #values = new LargeMap<Value>();
-  #bytes = 0;
+/** Each new record removes up to this many expired ones, so they go faster than they come. */
+const SWEPT_PER_RECORD = 2;
+/** An instant at which no record has expired yet. */
+const BEFORE_ANY_EXPIRY = 0;
+
+export class Records<Value extends StoredRecord<Value>> {
+  readonly #bounds: RecordBounds;
+  readonly #byName = new LargeMap<Value>();
   /**
    * The oldest comes first. An iterator of the map is no substitute: a new one would step over every entry dropped
    * since the map grew, and a kept one would keep all former tables of the map in memory.
    */
-  readonly #list = new LinkedList<Value>();
+  readonly #byAge = new LinkedList<Value>();
+  #bytes = 0;
 
-  constructor(maxBytes: number, sweeps: boolean) {
-    this.#maxBytes = maxBytes;
-    this.#sweeps = sweeps;
+  constructor(bounds: RecordBounds) {
+    this.#bounds = bounds;
   }
 
   get size(): number {
-    return this.#values.size;
+    return this.#byName.size;
   }
 
   /** Finds a record that has not expired. */
   find(name: string, now: number): Value | undefined {
-    const value = this.#values.get(name);
+    const value = this.#byName.get(name);
     return value !== undefined && now < value.expiresAt ? value : undefined;
   }
 
+  findEvenIfExpired(name: string): Value | undefined {
+    return this.find(name, BEFORE_ANY_EXPIRY);
+  }
+
+  /** Includes the expired records that have not been swept yet. */
   values(): Iterable<Value> {
-    return this.#values.values();
+    return this.#byName.values();
+  }
+
+  /** Stores a record as the newest, in place of any with the same name. An expired record only deletes that one. */
+  set(value: Value, now: number): void {
+    const previous = this.#byName.get(value.name);
+    if (previous !== undefined) this.#unlink(previous);
+    if (value.expiresAt <= now) {
+      this.#byName.delete(value.name);
+      return;
+    }
+
+    const { bytes } = value;
+    this.#makeRoom(bytes, now);
+    this.#byAge.insertAfter(this.#byAge.last, value);
+    if (previous !== value) this.#byName.set(value.name, value);
+    this.#bytes += bytes;
+  }
+
+  /** Stores a record that was saved in a file or a database, even if it has expired since. */
+  restore(value: Value): void {
+    this.set(value, BEFORE_ANY_EXPIRY);
+  }
+
+  delete(name: string): void {
+    const value = this.#byName.get(name);
+    if (value !== undefined) this.#unlink(value);
+    this.#byName.delete(name);
   }
 
   /** Keeps the time until each record expires after the wall clock was changed by `us`. */
   followClock(us: number): void {
-    for (const value of this.values()) value.expiresAt += us;
-  }
-
-  /** Stores a record as the newest. If it has expired, it only deletes the one before. */
-  set(value: Value, now: number): void {
-    const before = this.#values.get(value.name);
-    if (before !== undefined) this.#unlink(before);
-    if (value.expiresAt <= now) {
-      this.#values.delete(value.name);
-      return;
+    for (const value of this.values()) {
+      value.expiresAt += us;
     }
-    const { bytes } = value;
-    this.#sweep(bytes, now);
-    this.#list.insertAfter(this.#list.last, value);
-    if (before !== value) this.#values.set(value.name, value);
-    this.#bytes += bytes;
-  }
-
-  delete(name: string): void {
-    const value = this.#values.get(name);
-    if (value !== undefined) this.#unlink(value);
-    this.#values.delete(name);
   }
 
   /** Drops the oldest records while there is no room for `bytes` more, and a few that have expired. */
-  #sweep(bytes: number, now: number): void {
-    for (let visited = 0; this.#list.first !== undefined; visited += 1) {
-      const full = this.#bytes + bytes > this.#maxBytes;
-      const isKept = !this.#sweeps || visited >= SWEEP || now < this.#list.first.expiresAt;
-      if (!full && isKept) return;
-      this.#values.delete(this.#list.first.name);
-      this.#unlink(this.#list.first);
+  #makeRoom(bytes: number, now: number): void {
+    const { maxBytes, sweeps } = this.#bounds;
+    for (let dropped = 0; this.#byAge.first !== undefined; dropped += 1) {
+      const oldest = this.#byAge.first;
+      const isFull = this.#bytes + bytes > maxBytes;
+      const isSwept = sweeps && dropped < SWEPT_PER_RECORD && oldest.expiresAt <= now;
+      if (!isFull && !isSwept) return;
+
+      this.#byName.delete(oldest.name);
+      this.#unlink(oldest);
     }
   }
 
   #unlink(value: Value): void {
     this.#bytes -= value.bytes;
-    this.#list.remove(value);
+    this.#byAge.remove(value);
   }
 }
 
-/** Returns the name of a record. Different policies, keys and ids never share a name. */
+/** Returns a name such as "api:3:annjob-1". The length of the key keeps different keys and ids apart. */
 export function recordName(policy: string, key: string, id: string): string {
   // join() returns a string of its own. A template would refer to its parts, and keep the strings around them in
   // memory.
   return [policy, key.length, key + id].join(":");
+}
+
+/** The inverse of recordName(). */
+export function splitRecordName(name: string): { key: string; id: string } {
+  const [, length, keyAndId] = /:(\d+):(.*)/s.exec(name)!;
+  const keyLength = Number(length);
+  return { key: keyAndId!.slice(0, keyLength), id: keyAndId!.slice(keyLength) };
 }

@@ -1,64 +1,92 @@
-// Clears one limit of a key, or all of them. Lua twin: redis/lua/reset-key.lua.
+// The reset of a key in memory: it clears one limit, or all of them. Lua twin: redis/lua/reset-key.lua.
+//
+// A calendar window with `keepPrevious` also has the total of its previous period, such as last month's usage. That
+// total survives a reset, unless the command asks to clear it too.
 
 import {
   clearCalendarWindow,
   keptForPrevious,
 } from "../../algorithms/calendar-window/arithmetic.ts";
-import { peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { endOf, metadataOf, NO_METADATA, stateOfCount } from "../../algorithms/state/metadata.ts";
 import { mapLimits, type State, stateOfLimit } from "../../algorithms/state/state.ts";
-import { MAX_RECORD_MS } from "../../policy/policy.ts";
+import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import type { ResetCommand } from "../../ports/store.ts";
 import { stateAt } from "./key-space.ts";
-import type { MemoryKeys } from "./memory-keys.ts";
+import { advanceState, type MemoryKeys } from "./memory-keys.ts";
 
-export function resetKey(
-  keys: MemoryKeys,
-  { part, only, previous }: ResetCommand,
-  now: number,
-): void {
-  const { policy, key } = part;
-  const { limits } = policy;
-  const location = keys.space.find(policy, key, now);
-  if (only !== undefined) {
-    if (location === undefined) return;
-    clearLimit(limits[only]!, stateOfLimit(limits, stateAt(location, now), only), previous);
-    peek(limits, stateAt(location, now), 0);
-    location.table.weigh(location.slot);
-    return;
+export function resetKey(keys: MemoryKeys, command: ResetCommand, now: number): void {
+  if (command.only === undefined) {
+    resetAllLimits(keys, command, now);
+  } else {
+    resetOneLimit(keys, command, command.only, now);
   }
-  const kept = location && !previous && keepPrevious(limits, keys.space.read(policy, key, now));
-  keys.space.remove(policy, key);
-  if (kept) keys.space.insert(policy, key, kept);
-  const ledger = keys.ledgers.open(part, now);
-  keys.ledgers.remember(
-    { ...ledger, resetAt: now, holds: [], tallies: [] },
-    1_000 * MAX_RECORD_MS,
-    now,
-  );
 }
 
-/** Returns whether the limit still has a previous total. */
-function clearLimit(limit: CompiledLimit, state: State, previous = false): boolean {
-  if (limit.keepsPrevious && !previous) {
+function resetOneLimit(keys: MemoryKeys, command: ResetCommand, index: number, now: number): void {
+  const { policy, key } = command.part;
+  const location = keys.space.find(policy, key, now);
+  if (location === undefined) return;
+
+  const keyState = stateAt(location, now);
+  const clear = command.previous ? clearEverything : clearCurrentPeriod;
+  clear(policy.limits[index]!, stateOfLimit(policy.limits, keyState, index));
+
+  advanceState(policy, keyState);
+  location.table.weigh(location.slot);
+}
+
+function resetAllLimits(keys: MemoryKeys, { part, previous }: ResetCommand, now: number): void {
+  const { policy, key } = part;
+  const location = keys.space.find(policy, key, now);
+  const keepsTotals = location !== undefined && !previous;
+  const totals = keepsTotals
+    ? reduceToPreviousTotals(policy, keys.space.read(policy, key, now))
+    : undefined;
+
+  keys.space.remove(policy, key);
+  if (totals !== undefined) keys.space.insert(policy, key, totals);
+
+  // Units taken before the reset must not be given back after it. So remember it for as long as a reservation can last.
+  const ledger = { ...keys.ledgers.open(part, now), resetAt: now, holds: [], tallies: [] };
+  keys.ledgers.keep(ledger, 1_000 * MAX_RECORD_MS, now);
+}
+
+/** Clears a copy of a key's state except for its previous totals. Returns undefined if it has none. */
+function reduceToPreviousTotals(policy: Policy, copy: State): State | undefined {
+  const metadata = metadataOf(copy);
+
+  // Limits that are no longer in force keep their counts in the metadata, and may have previous totals too.
+  const inactive = [];
+  for (const count of metadata.inactive) {
+    const cleared = { ...count, numbers: count.numbers.slice(), entries: undefined };
+    const hasTotal = clearCurrentPeriod(cleared.limit, stateOfCount(cleared, copy.now));
+    if (hasTotal) inactive.push(cleared);
+  }
+
+  const hasTotalByLimit = mapLimits(policy.limits, copy, clearCurrentPeriod);
+  if (!hasTotalByLimit.includes(true) && inactive.length === 0) return undefined;
+
+  // The key keeps its choice of limits, because `usage` needs that to read the totals.
+  advanceState(policy, copy);
+  const inactiveUntil = Math.max(0, ...inactive.map(endOf));
+  return {
+    ...copy,
+    metadata: { ...NO_METADATA, choice: metadata.choice, inactive, inactiveUntil },
+  };
+}
+
+/** Clears a limit except for its previous total. Returns whether it has such a total. */
+function clearCurrentPeriod(limit: CompiledLimit, state: State): boolean {
+  if (limit.keepsPrevious) {
     clearCalendarWindow(state);
     if (keptForPrevious(limit, state) > 0) return true;
   }
-  state.numbers.fill(0, state.at, state.at + limit.width);
-  if (state.entries) state.entries[state.index] = createEntries(limit);
+  clearEverything(limit, state);
   return false;
 }
 
-/** Reduces a state to its previous totals, and the choice under which `usage` reads them. Undefined if it has none. */
-function keepPrevious(limits: readonly CompiledLimit[], state: State): State | undefined {
-  const { choice, inactive: all } = metadataOf(state);
-  const inactive = all
-    .map((count) => ({ ...count, numbers: count.numbers.slice(), entries: undefined }))
-    .filter((count) => clearLimit(count.limit, stateOfCount(count, state.now)));
-  if (!mapLimits(limits, state, clearLimit).includes(true) && inactive.length === 0)
-    return undefined;
-  peek(limits, state, 0);
-  const inactiveUntil = Math.max(0, ...inactive.map(endOf));
-  return { ...state, metadata: { ...NO_METADATA, choice, inactive, inactiveUntil } };
+function clearEverything(limit: CompiledLimit, state: State): void {
+  state.numbers.fill(0, state.at, state.at + limit.width);
+  if (state.entries) state.entries[state.index] = createEntries(limit);
 }

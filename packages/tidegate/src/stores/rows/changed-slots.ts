@@ -1,15 +1,17 @@
-// The slots of one table that plain checks have changed, as a bit for each. With a million keys in use, a set of their
-// names made a call over gRPC a fifth slower.
+// Marks the slots of one KeyTable that plain checks have changed since the last save, with a bit for each slot. With a
+// million keys in use, a set of their names made a call over gRPC a fifth slower.
 
 import type { KeyTable } from "../memory/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/slot-flags.ts";
 
+const SLOTS_PER_WORD = 32;
+
 export class ChangedSlots {
   readonly policy: string;
   readonly table: KeyTable;
-  /** The table's count when the first slot was added. */
+  /** The table's `shrinks` when the marking began. If that has changed since, keys have moved to other slots. */
   readonly shrinks: number;
-  #bits = new Int32Array(32);
+  #words = new Int32Array(CHUNK_SLOTS / SLOTS_PER_WORD);
 
   constructor(policy: string, table: KeyTable) {
     this.policy = policy;
@@ -18,23 +20,35 @@ export class ChangedSlots {
   }
 
   add(slot: number): void {
-    const at = slot >> 5;
-    if (at >= this.#bits.length) {
-      const bits = new Int32Array(2 * at);
-      bits.set(this.#bits);
-      this.#bits = bits;
+    // Every check comes here, so a shift divides by SLOTS_PER_WORD.
+    const index = slot >> 5;
+    if (index >= this.#words.length) {
+      const grown = new Int32Array(2 * index);
+      grown.set(this.#words);
+      this.#words = grown;
     }
-    this.#bits[at]! |= 1 << slot;
+    this.#words[index]! |= 1 << (slot % SLOTS_PER_WORD);
   }
 
-  /** Returns the slots in short lists, and in ascending order, in which the table is read fastest. */
+  /** Returns the marked slots in short lists, and in ascending order, in which the table is read fastest. */
   *lists(): Generator<number[]> {
-    for (let at = 0; at < this.#bits.length; ) {
+    let index = 0;
+    while (index < this.#words.length) {
       const slots: number[] = [];
-      for (; at < this.#bits.length && slots.length < CHUNK_SLOTS; at += 1)
-        for (let bits = this.#bits[at]!; bits !== 0; bits &= bits - 1)
-          slots.push(32 * at + 31 - Math.clz32(bits & -bits));
+      while (index < this.#words.length && slots.length < CHUNK_SLOTS) {
+        appendSlots(slots, SLOTS_PER_WORD * index, this.#words[index]!);
+        index += 1;
+      }
       yield slots;
     }
+  }
+}
+
+/** Appends a slot for each bit that is set in a word. Its lowest bit stands for `firstSlot`. */
+function appendSlots(slots: number[], firstSlot: number, word: number): void {
+  let slot = firstSlot;
+  for (let bits = word; bits !== 0; bits >>>= 1) {
+    if (bits & 1) slots.push(slot);
+    slot += 1;
   }
 }

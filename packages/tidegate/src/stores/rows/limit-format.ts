@@ -1,5 +1,14 @@
-// Limits as a short string, such as "token-bucket tb,100000,1,100 100". A stored state names its limits by this string,
-// so that it can be converted even if no policy has these limits any more.
+// Writes limits as a short string, and reads them back. A saved state names its limits by this string, so that it can
+// be converted even if no policy has these limits any more.
+//
+// Limits are separated by ";". Each has these words, of which empty ones at the end are left out:
+//
+//   algorithm      such as "token-bucket"
+//   rule           the numbers on which the layout of its state depends, such as "tb,100000,1,100"
+//   limit          the maximum number of units
+//   id             empty if it follows from the rule. OWN_RULE comes first if a request brought the limit
+//   "soft"         or empty
+//   further words  as the algorithm needs them
 
 import { type AlgorithmName, definitionOf } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
@@ -8,41 +17,53 @@ import { impliedIdOf, storedIdOf } from "../../algorithms/state/stored-rules.ts"
 import { memoize } from "../../platform/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 
+const OWN_RULE = "~";
+
 export const writeLimits = memoize((limits: readonly CompiledLimit[]): string => {
-  return limits.map((limit) => encodeWords(limit).join(" ").trimEnd()).join(";");
+  return limits.map(writeLimit).join(";");
 });
 
-/** The limits have no `unit`: it is part of the name of their counts. */
+/**
+ * The limits have no `unit`: it is part of the name of their counts.
+ * @throws Error if an algorithm is unknown.
+ */
 export function readLimits(text: string): CompiledLimit[] {
-  return text.split(";").map((limitText) => parseWords(limitText.split(" ")));
+  return text.split(";").map(readLimit);
 }
 
-/** Returns the part of a policy that tables and records use. Decisions always use the policy of the request. */
+/** Returns a stand-in for a policy, with only the fields that storage needs. It cannot decide a request. */
 export function storedPolicy(name: string, limits: readonly CompiledLimit[]): Policy {
   return { name, limits, width: widthOf(limits) } as Policy;
 }
 
-/** Returns the rule, and the properties that it leaves out. */
-function encodeWords(limit: CompiledLimit): unknown[] {
+function writeLimit(limit: CompiledLimit): string {
   const id = storedIdOf(limit);
-  return [
+  const explicitId = id === impliedIdOf(limit) ? "" : id;
+
+  const words = [
     limit.algorithm,
     limit.rule,
     limit.limit,
-    (limit.isOwnRule ? "~" : "") + (id === impliedIdOf(limit) ? "" : id),
+    limit.isOwnRule ? OWN_RULE + explicitId : explicitId,
     limit.soft ? "soft" : "",
     ...(definitionOf(limit.algorithm).encode?.(limit) ?? []),
   ];
+  return words.join(" ").trimEnd();
 }
 
-function parseWords([algorithm, rule = "", max, markedId, softness, ...encoded]: string[]) {
+function readLimit(text: string): CompiledLimit {
+  const [algorithm, rule = "", max, markedId = "", softness, ...furtherWords] = text.split(" ");
   const definition = definitionOf(algorithm as AlgorithmName);
-  if (!definition)
+  if (!definition) {
     throw new Error(`the algorithm "${algorithm}" needs a newer version of Tidegate`);
-  const isOwnRule = markedId?.startsWith("~");
-  const id = markedId?.replace("~", "");
-  const name = id && !id.includes("/") ? id : undefined;
+  }
+
+  // An id is the name that the user gave the limit, or else a generated one with a slash, such as "/1m".
+  const explicitId = markedId.replace(OWN_RULE, "");
+  const name = explicitId === "" || explicitId.includes("/") ? undefined : explicitId;
+
   const common = { limit: Number(max), name, unit: undefined, soft: softness === "soft" };
-  const limit = definition.decode(common, rule, encoded) as CompiledLimit;
-  return Object.freeze({ ...limit, id: id || impliedIdOf(limit), ...(isOwnRule && { isOwnRule }) });
+  const decoded = definition.decode(common, rule, furtherWords) as CompiledLimit;
+  const limit = { ...decoded, id: explicitId || impliedIdOf(decoded) };
+  return Object.freeze(markedId.startsWith(OWN_RULE) ? { ...limit, isOwnRule: true } : limit);
 }

@@ -1,151 +1,357 @@
-// The form in which a memory store's data is kept outside of it: docs/design/saved-counts.md. A page is a
-// string of JSON. Each of its rows replaces one key, ledger or record as a whole, so the last row wins,
-// and a row that is read twice counts nothing twice.
+// Turns the rows of saved-row.ts into text, and back. Rows are stored in pages. A page is one line of JSON, with arrays
+// in place of objects, because a database stores one for each key. No other file knows the positions in these arrays.
+//
+// For example, this page has the key "ann" of the policy "api", with the numbers of one fixed window:
+//
+//   [3, ["fixed-window fw,3600000000 100"], [["k", "api", "ann", 0, [1767225600000000, 7]]], 0]
 
-import type { KeyHold } from "../../algorithms/state/holds.ts";
 import type { Refunds } from "../../algorithms/state/refunds.ts";
-import type { KeyLedger, Tally } from "../memory/key-ledgers.ts";
+import { getOrCreate } from "../../platform/collections.ts";
+import type { LedgerData } from "../memory/key-ledgers.ts";
 import type { CountName } from "../memory/key-table.ts";
-import type { Recorded } from "../memory/recorded-answers.ts";
+import type { RecordStatus } from "../memory/recorded-answers.ts";
+import { readLimits, writeLimits } from "./limit-format.ts";
+import type {
+  EntryList,
+  KeyRow,
+  Limits,
+  SavedEntries,
+  SavedMetadata,
+  SavedPart,
+  SavedPermit,
+  SavedRecord,
+  SavedRow,
+} from "./saved-row.ts";
 
 /** Raise it with each change of the rows, or of the meaning of an algorithm's numbers under the same rule. */
-export const VERSION = 2;
+const VERSION = 3;
 
-/** Rows refer to limits by their index in `limits`, which has strings of writeLimits(). */
-export type Page = [version: number, limits: string[], rows: SavedRow[], piecesBefore?: number];
+const TAG = {
+  key: "k",
+  plainKeys: "p",
+  piece: "e",
+  ledger: "h",
+  record: "r",
+  waiter: "w",
+  store: "s",
+} as const;
 
-export type SavedRow =
-  KeyRow | PlainKeysRow | LedgerRow | RecordRow | WaiterRow | StoreRow | PieceRow;
+/** Each list of limits is written once, as a string of limit-format.ts. Rows refer to it by its index. */
+type EncodedPage = [version: number, limits: string[], rows: EncodedRow[], piecesBefore: number];
+type LimitsIndex = number;
 
-/** Without `limits`, the key was removed. */
-export type KeyRow = [
-  kind: "k",
-  policy: string,
-  key: CountName,
-  limits?: number,
-  numbers?: number[],
-  unused?: number,
-  entries?: SavedEntries,
-  metadata?: SavedMetadata,
+/** A key, a ledger or a record that was removed has only its name. */
+type EncodedRow =
+  | [tag: typeof TAG.key, policy: string, key: CountName, ...state: EncodedState | []]
+  | [
+      tag: typeof TAG.plainKeys,
+      policy: string,
+      keys: readonly CountName[],
+      limits: LimitsIndex,
+      packedNumbers: string,
+      slotSteps: readonly number[],
+    ]
+  | [tag: typeof TAG.piece, packedLogOrPermits: string | EncodedPermit[]]
+  | [tag: typeof TAG.ledger, name: string, ledger?: EncodedLedger]
+  | [tag: typeof TAG.record, name: string, record?: EncodedRecord]
+  | [
+      tag: typeof TAG.waiter,
+      name: string,
+      id: string,
+      since: number,
+      headStartUs: number,
+      expiresAt: number,
+    ]
+  | [tag: typeof TAG.store, hashSeed: number | null, noRefundsUs: number];
+
+type EncodedState = [
+  limits: LimitsIndex,
+  numbers: readonly number[],
+  entries?: EncodedEntries,
+  metadata?: EncodedMetadata,
 ];
 
-/** Many keys that have only numbers. This form is written and read several times as fast as a row for each. */
-export type PlainKeysRow = [
-  kind: "p",
-  policy: string,
-  keys: CountName[],
-  limits: number,
-  numbers: string,
-  /** From each key's slot to the next, beginning at 0. Only a hint: it spares the reader the search for a known key. */
-  slotSteps?: number[],
-];
+/** By limit: a log, permits, a range of pieces, or nothing. */
+type EncodedEntries = (number[] | EncodedPermit[] | { from: number; to: number } | null)[] | null;
+type EncodedPermit = [id: string, units: number, expiresAt: number];
 
-/** Returns the bytes of numbers in Base64. */
-export function packNumbers(numbers: readonly number[]): string {
-  return Buffer.from(new Float64Array(numbers).buffer).toString("base64");
-}
-
-export function unpackNumbers(packed: string): Float64Array {
-  return new Float64Array(new Uint8Array(Buffer.from(packed, "base64")).buffer);
-}
-
-/** By limit. A log has `movedUs`, and then the time and the units of each entry. */
-export type SavedEntries = (number[] | SavedPermit[] | PieceRange | null)[] | null;
-export type SavedPermit = [id: string, units: number, expiresAt: number];
-
-/**
- * A part of a long log, as packed numbers, or of many permits. Each has a page of its own, so that no page takes long.
- * The page with their key follows the last one, and they have no effect without it.
- */
-export type PieceRow = [kind: "e", piece: string | SavedPermit[]];
-/** The indexes of the pieces that make up a list, without `to`. */
-export type PieceRange = { readonly from: number; readonly to: number };
-
-export type SavedMetadata = [
+type EncodedMetadata = [
   choice: string,
   block: [until: number, us: number],
   merged: [units: number, from: number, until: number],
   inactiveUntil: number,
-  inactive: [id: string, limit: number, numbers: number[], entries: SavedEntries][],
+  inactive: [id: string, limit: LimitsIndex, numbers: readonly number[], entries: EncodedEntries][],
 ];
 
-/** Without `ledger`, it was removed. */
-export type LedgerRow = [kind: "h", name: string, ledger?: SavedLedger];
-
-export type SavedLedger = [
+type EncodedLedger = [
   expiresAt: number,
   resetAt: number,
   rules: string,
   refunds: readonly Refunds[],
-  entries: readonly LedgerEntry[],
+  holds: [held: number, at: number, until: number][],
+  tallies: [name: string, total: number, at: number, until: number][],
 ];
 
-/** A hold or a tally. Other names for its fields would need a new VERSION. */
-interface LedgerEntry extends KeyHold {
-  /** The name of a tally; empty for a hold. */
-  readonly node: string;
-  /** The total of a tally. */
-  readonly want: number;
+type EncodedRecord = [
+  status: RecordStatus,
+  times: [at: number, ttlUs: number, expiresAt: number],
+  asked: string,
+  parts: EncodedPart[],
+];
+
+type EncodedPart = [
+  policy: [name: string, limits: LimitsIndex, identity: string, choice: string],
+  key: string,
+  cost: number,
+  /** JSON writes Infinity as null. */
+  answer: readonly (number | null)[],
+];
+
+export interface Page {
+  /** How many pages just before this one have pieces of the same long lists. */
+  readonly piecesBefore: number;
+  readonly rows: Iterable<SavedRow>;
 }
 
-export function packLedgerEntries({ holds, tallies }: KeyLedger): LedgerEntry[] {
+/** Returns a string without line breaks. */
+export function encodePage({ rows, piecesBefore }: Page): string {
+  const indexes = new Map<Limits, LimitsIndex>();
+  const indexOf = (limits: Limits) => getOrCreate(indexes, limits, () => indexes.size);
+
+  const encodedRows: EncodedRow[] = [];
+  for (const row of rows) {
+    encodedRows.push(encodeRow(row, indexOf));
+  }
+  const limits = [...indexes.keys()].map((list) => writeLimits(list));
+  return JSON.stringify([VERSION, limits, encodedRows, piecesBefore] satisfies EncodedPage);
+}
+
+/**
+ * The rows are decoded while they are iterated, and that throws at a row of an unknown kind.
+ * @param limitsByText a cache of the limits that were parsed so far.
+ * @throws Error if the text is not a page of this version.
+ */
+export function decodePage(text: string, limitsByText: Map<string, Limits>): Page {
+  const [version, limitTexts, encodedRows, piecesBefore] = JSON.parse(text) as EncodedPage;
+  if (version !== VERSION) {
+    throw new Error(
+      `its format is ${version}, not ${VERSION}: another version of Tidegate wrote it`,
+    );
+  }
+
+  const limits = limitTexts.map((limitText) => getOrCreate(limitsByText, limitText, readLimits));
+  return { piecesBefore, rows: decodeRows(encodedRows, (index) => limits[index]!) };
+}
+
+type IndexOfLimits = (limits: Limits) => LimitsIndex;
+type LimitsAt = (index: LimitsIndex) => Limits;
+
+// Rows
+
+function encodeRow(row: SavedRow, indexOf: IndexOfLimits): EncodedRow {
+  switch (row.kind) {
+    case "key":
+      return [TAG.key, row.policy, row.key, ...encodeState(row.state, indexOf)];
+    case "plain keys": {
+      const { policy, keys, limits, numbers, slotSteps } = row;
+      return [TAG.plainKeys, policy, keys, indexOf(limits), packNumbers(numbers), slotSteps];
+    }
+    case "piece":
+      return [TAG.piece, encodePiece(row.list)];
+    case "ledger":
+      if (row.ledger === undefined) return [TAG.ledger, row.name];
+      return [TAG.ledger, row.name, encodeLedger(row.ledger)];
+    case "record":
+      if (row.record === undefined) return [TAG.record, row.name];
+      return [TAG.record, row.name, encodeRecord(row.record, indexOf)];
+    case "waiter": {
+      const { name, id, since, headStartUs, expiresAt } = row.waiter;
+      return [TAG.waiter, name, id, since, headStartUs, expiresAt];
+    }
+    case "store":
+      return [TAG.store, row.hashSeed ?? null, row.noRefundsUs];
+  }
+}
+
+function* decodeRows(rows: readonly EncodedRow[], limitsAt: LimitsAt): Iterable<SavedRow> {
+  for (const row of rows) {
+    yield decodeRow(row, limitsAt);
+  }
+}
+
+function decodeRow(row: EncodedRow, limitsAt: LimitsAt): SavedRow {
+  switch (row[0]) {
+    case TAG.key: {
+      const [, policy, key, ...state] = row;
+      return { kind: "key", policy, key, state: decodeState(state, limitsAt) };
+    }
+    case TAG.plainKeys: {
+      const [, policy, keys, index, packed, slotSteps] = row;
+      const numbers = unpackNumbers(packed);
+      return { kind: "plain keys", policy, keys, limits: limitsAt(index), numbers, slotSteps };
+    }
+    case TAG.piece: {
+      const [, piece] = row;
+      return { kind: "piece", list: decodePiece(piece) };
+    }
+    case TAG.ledger: {
+      const [, name, ledger] = row;
+      return { kind: "ledger", name, ledger: ledger && decodeLedger(name, ledger) };
+    }
+    case TAG.record: {
+      const [, name, record] = row;
+      return { kind: "record", name, record: record && decodeRecord(record, limitsAt) };
+    }
+    case TAG.waiter: {
+      const [, name, id, since, headStartUs, expiresAt] = row;
+      return { kind: "waiter", waiter: { name, id, since, headStartUs, expiresAt } };
+    }
+    case TAG.store: {
+      const [, hashSeed, noRefundsUs] = row;
+      return { kind: "store", hashSeed: hashSeed ?? undefined, noRefundsUs };
+    }
+    default:
+      throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
+  }
+}
+
+// The state of a key
+
+function encodeState(state: KeyRow["state"], indexOf: IndexOfLimits): EncodedState | [] {
+  if (state === undefined) return [];
+
+  const { limits, numbers, entries, metadata } = state;
+  if (metadata !== undefined) {
+    return [indexOf(limits), numbers, encodeEntries(entries), encodeMetadata(metadata, indexOf)];
+  }
+  if (entries !== undefined) return [indexOf(limits), numbers, encodeEntries(entries)];
+  return [indexOf(limits), numbers];
+}
+
+function decodeState(state: EncodedState | [], limitsAt: LimitsAt): KeyRow["state"] {
+  if (state.length === 0) return undefined;
+
+  const [index, numbers, entries = null, metadata] = state;
+  return {
+    limits: limitsAt(index),
+    numbers,
+    entries: decodeEntries(entries),
+    metadata: metadata && decodeMetadata(metadata, limitsAt),
+  };
+}
+
+function encodeMetadata(metadata: SavedMetadata, indexOf: IndexOfLimits): EncodedMetadata {
+  const { choice, blockedUntil, blockUs, merged, inactiveUntil, inactive } = metadata;
   return [
-    ...holds.map((hold) => ({ node: "", want: 0, ...hold })),
-    ...tallies.map(({ name, total, at, until }) => ({
-      node: name,
-      want: total,
-      held: 0,
-      at,
-      until,
-    })),
+    choice,
+    [blockedUntil, blockUs],
+    [merged.units, merged.from, merged.until],
+    inactiveUntil,
+    inactive.map(({ id, limit, numbers, entries }) => {
+      return [id, indexOf([limit]), numbers, encodeEntries(entries)];
+    }),
   ];
 }
 
-export function unpackLedgerEntries(
-  entries: readonly LedgerEntry[],
-): Pick<KeyLedger, "holds" | "tallies"> {
-  const holds: KeyHold[] = [];
-  const tallies: Tally[] = [];
-  for (const { node: name, want: total, held, at, until } of entries) {
-    if (name === "") holds.push({ held, at, until });
-    else tallies.push({ name, total, at, until });
-  }
-  return { holds, tallies };
+function decodeMetadata(metadata: EncodedMetadata, limitsAt: LimitsAt): SavedMetadata {
+  const [choice, [blockedUntil, blockUs], [units, from, until], inactiveUntil, counts] = metadata;
+  const inactive = counts.map(([id, index, numbers, entries]) => {
+    return { id, limit: limitsAt(index)[0]!, numbers, entries: decodeEntries(entries) };
+  });
+  return { choice, blockedUntil, blockUs, inactive, merged: { units, from, until }, inactiveUntil };
 }
 
-/** Without `record`, it was removed. */
-export type RecordRow = [kind: "r", name: string, record?: SavedRecord];
+// Logs and permits
 
-export type SavedRecord = [
-  status: Recorded["status"],
-  times: [at: number, ttlUs: number, expiresAt: number],
-  asked: string,
-  parts: SavedPart[],
-];
+function encodeEntries(entries: SavedEntries | undefined): EncodedEntries {
+  if (entries === undefined) return null;
 
-/** `answer` is from writePart(). JSON has null in place of Infinity. */
-export type SavedPart = [
-  policy: [name: string, limits: number, identity: string, choice: string],
-  key: string,
-  cost: number,
-  answer: (number | null)[],
-];
+  return entries.map((list) => {
+    if (list === undefined) return null;
+    if (list.kind === "pieces") return { from: list.from, to: list.to };
+    return list.kind === "log" ? [...list.numbers] : list.permits.map(encodePermit);
+  });
+}
 
-/** The oldest waiter of a key. Files have none: waiters end with their process. */
-export type WaiterRow = [
-  kind: "w",
-  name: string,
-  id: string,
-  since: number,
-  headStartUs: number,
-  expiresAt: number,
-];
+function decodeEntries(entries: EncodedEntries): SavedEntries | undefined {
+  return entries?.map((list) => {
+    if (list === null) return undefined;
+    if ("to" in list) return { kind: "pieces", from: list.from, to: list.to };
+    if (isLog(list)) return { kind: "log", numbers: list };
+    return { kind: "permits", permits: list.map(decodePermit) };
+  });
+}
 
-/** The numbers that belong to a whole store. They stay null and 0 unless it was full, or the wall clock was changed. */
-export type StoreRow = [kind: "s", hashStart: number | null, noRefundsUs: number];
+/** Even an empty log has one number, its `movedUs`. */
+function isLog(list: number[] | EncodedPermit[]): list is number[] {
+  return typeof list[0] === "number";
+}
 
-/** Returns the key and the id in a name of recordName(). */
-export function splitRecordName(name: string): [key: string, id: string] {
-  const [, length, rest] = /:(\d+):(.*)/s.exec(name)!;
-  return [rest!.slice(0, Number(length)), rest!.slice(Number(length))];
+function encodePiece(list: EntryList): string | EncodedPermit[] {
+  if (list.kind === "log") return packNumbers(new Float64Array(list.numbers));
+  return list.permits.map(encodePermit);
+}
+
+function decodePiece(piece: string | EncodedPermit[]): EntryList {
+  if (typeof piece === "string") return { kind: "log", numbers: [...unpackNumbers(piece)] };
+  return { kind: "permits", permits: piece.map(decodePermit) };
+}
+
+function encodePermit({ id, units, expiresAt }: SavedPermit): EncodedPermit {
+  return [id, units, expiresAt];
+}
+
+function decodePermit([id, units, expiresAt]: EncodedPermit): SavedPermit {
+  return { id, units, expiresAt };
+}
+
+/** Long lists of numbers are written as their bytes in Base64. */
+function packNumbers(numbers: Float64Array): string {
+  return Buffer.from(numbers.buffer, numbers.byteOffset, numbers.byteLength).toString("base64");
+}
+
+function unpackNumbers(packed: string): Float64Array {
+  // A Buffer may be a part of a larger pool, so the bytes are copied to an array of their own.
+  const bytes = new Uint8Array(Buffer.from(packed, "base64"));
+  return new Float64Array(bytes.buffer);
+}
+
+// Ledgers and records
+
+function encodeLedger(ledger: LedgerData): EncodedLedger {
+  return [
+    ledger.expiresAt,
+    ledger.resetAt,
+    ledger.rules,
+    ledger.refunds,
+    ledger.holds.map(({ held, at, until }) => [held, at, until]),
+    ledger.tallies.map(({ name, total, at, until }) => [name, total, at, until]),
+  ];
+}
+
+function decodeLedger(name: string, ledger: EncodedLedger): LedgerData {
+  const [expiresAt, resetAt, rules, refunds, encodedHolds, encodedTallies] = ledger;
+  const holds = encodedHolds.map(([held, at, until]) => ({ held, at, until }));
+  const tallies = encodedTallies.map(([name, total, at, until]) => ({ name, total, at, until }));
+  return { name, expiresAt, resetAt, rules, refunds, holds, tallies };
+}
+
+function encodeRecord(record: SavedRecord, indexOf: IndexOfLimits): EncodedRecord {
+  const parts = record.parts.map(({ policy, key, cost, answer }): EncodedPart => {
+    const { name, limits, identity, choice } = policy;
+    return [[name, indexOf(limits), identity, choice], key, cost, answer];
+  });
+  return [record.status, [record.at, record.ttlUs, record.expiresAt], record.asked, parts];
+}
+
+function decodeRecord(record: EncodedRecord, limitsAt: LimitsAt): SavedRecord {
+  const [status, [at, ttlUs, expiresAt], asked, encodedParts] = record;
+  const parts = encodedParts.map(
+    ([[name, index, identity, choice], key, cost, numbers]): SavedPart => {
+      const policy = { name, limits: limitsAt(index), identity, choice };
+      const answer = numbers.map((number) => number ?? Number.POSITIVE_INFINITY);
+      return { policy, key, cost, answer };
+    },
+  );
+  return { status, at, ttlUs, expiresAt, asked, parts };
 }

@@ -1,237 +1,239 @@
-// Loads pages of rows into a memory store. Each state keeps the limits under which it was written. The store converts
-// it at the key's next request, as after any change of limits.
+// Restores a memory store from pages of saved rows; saved-row.ts describes them. The last row of a key wins.
+//
+// The limits may have changed since a row was written. Its state is restored under the old limits, and the store
+// converts it at the key's next request, as after any change of limits.
 
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/state/entry-log.ts";
 import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
-import { briefState, type State } from "../../algorithms/state/state.ts";
+import { Permits } from "../../algorithms/state/permits.ts";
+import { briefState, type KeyEntries, type State } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type CountName, KEY_BYTES, type KeyTable } from "../memory/key-table.ts";
+import { type CountName, copyNumbers, type KeyTable, NO_SLOT } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
-import { Recorded } from "../memory/recorded-answers.ts";
+import { RecordedAnswer, type RecordedPart } from "../memory/recorded-answers.ts";
+import { splitRecordName } from "../memory/records.ts";
 import { readPart } from "../part-answer.ts";
-import { readLimits, storedPolicy } from "./limit-format.ts";
-import {
-  type KeyRow,
-  type LedgerRow,
-  type Page,
-  type PlainKeysRow,
-  type RecordRow,
-  type SavedEntries,
-  type SavedMetadata,
-  type SavedPermit,
-  splitRecordName,
-  unpackLedgerEntries,
-  unpackNumbers,
-  VERSION,
-  type WaiterRow,
-} from "./row-format.ts";
+import { storedPolicy } from "./limit-format.ts";
+import { RestoreRoom } from "./restore-room.ts";
+import { decodePage } from "./row-format.ts";
+import type {
+  EntryList,
+  KeyRow,
+  LedgerRow,
+  Limits,
+  PlainKeysRow,
+  RecordRow,
+  SavedEntries,
+  SavedMetadata,
+  SavedPart,
+  SavedRow,
+  SavedState,
+} from "./saved-row.ts";
 
-type Limits = readonly CompiledLimit[];
+const NEW_KEY = { isNew: true };
 
-/** Keeps the limits and policies that it has read, so that the rows of all pages share them. */
+/** Reads pages in the order in which they were written. */
 export class RowReader {
   readonly #memory: InMemory;
+  readonly #room: RestoreRoom;
   readonly #limitsByText: Map<string, Limits>;
-  readonly #byIdentity = new Map<string, Policy>();
-  /** By a slot of the writer, the slot here. Without it, the search for keys takes half of a start after a kill. */
-  readonly #slots = new Map<KeyTable, Int32Array>();
-  /** The limits of the present page. */
-  #limits: readonly Limits[] = [];
-  /** The pieces just before the present page. */
-  #pieces: (number[] | SavedPermit[])[] = [];
-  /** Shared counts come on top of a full store. They must not take the room of the keys that are read after them. */
-  #sharedBytes = 0;
-  /** The keys that may be evictable. Undefined until the random search for one has failed. */
-  #spare: { readonly table: KeyTable; readonly key: CountName }[] | undefined;
+  /** Lets all records under one policy share one object. */
+  readonly #policiesByIdentity = new Map<string, Policy>();
+  /** Maps the writer's slots to ours. Without these hints, key lookups take half of the recovery from a crash. */
+  readonly #slotHints = new Map<KeyTable, Int32Array>();
+  /** A long log or list of permits is saved in pieces, on the pages before its key. They wait here for that key. */
+  #pieces: EntryList[] = [];
 
-  /** @param limitsByText a cache that several readers can share. */
+  /** @param limitsByText a cache of parsed limits, which several readers can share. */
   constructor(memory: InMemory, limitsByText = new Map<string, Limits>()) {
-    this.#limitsByText = limitsByText;
     this.#memory = memory;
+    this.#room = new RestoreRoom(memory.keys);
+    this.#limitsByText = limitsByText;
   }
 
-  /** @throws Error if the text is no page of this version. */
+  /** @throws Error if the text is not a page of this version. */
   read(text: string): void {
-    const [version, limits, rows, piecesBefore = 0] = JSON.parse(text) as Page;
-    if (version !== VERSION)
-      throw new Error(
-        `its format is ${version}, not ${VERSION}: another version of Tidegate wrote it`,
-      );
-    if (piecesBefore === 0) this.#pieces = [];
-    // A piece was damaged, so this page is incomplete.
-    if (piecesBefore !== this.#pieces.length) return;
-    this.#limits = limits.map((limit) => getOrCreate(this.#limitsByText, limit, readLimits));
+    const { piecesBefore, rows } = decodePage(text, this.#limitsByText);
+    if (piecesBefore === 0) {
+      this.#pieces = [];
+    } else if (piecesBefore !== this.#pieces.length) {
+      // One of the pieces was damaged. Skip the page rather than restore a list with a gap.
+      return;
+    }
+
     const now = this.#memory.now();
-    const { ledgers } = this.#memory.commands.keys;
     for (const row of rows) {
-      if (row[0] === "k") this.#key(row, now);
-      else if (row[0] === "p") this.#plainKeys(row, now);
-      else if (row[0] === "e")
-        this.#pieces.push(typeof row[1] === "string" ? [...unpackNumbers(row[1])] : row[1]);
-      else if (row[0] === "h") this.#ledger(row);
-      else if (row[0] === "r") this.#record(row);
-      else if (row[0] === "w") this.#waiter(row);
-      else if (row[0] === "s") {
-        this.#memory.keys.hashStart = row[1] ?? undefined;
-        ledgers.noRefundsUs = row[2];
-      } else throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);
+      this.#restoreRow(row, now);
     }
   }
 
-  #key([, name, key, index, numbers, , entries, metadata]: KeyRow, now: number): void {
-    const policy = storedPolicy(name, index === undefined ? [] : this.#limits[index]!);
-    const before = this.#memory.keys.findAnywhere(policy, key);
-    before?.table.remove(before.slot);
-    if (numbers === undefined || !(this.#makeRoom(policy, key, now, !before) || before)) return;
-    const state = briefState(policy.width, now, this.#entries(policy.limits, entries));
-    state.numbers.set(numbers, state.at);
-    const whole = metadata ? { ...state, metadata: this.#metadata(metadata) } : state;
-    this.#memory.keys.tableOf(policy).insert(key, policy.limits, whole);
+  #restoreRow(row: SavedRow, now: number): void {
+    const { ledgers, waiters } = this.#memory.commands.keys;
+    switch (row.kind) {
+      case "key":
+        this.#restoreKey(row, now);
+        break;
+      case "plain keys":
+        this.#restorePlainKeys(row, now);
+        break;
+      case "piece":
+        this.#pieces.push(row.list);
+        break;
+      case "ledger":
+        this.#restoreLedger(row);
+        break;
+      case "record":
+        this.#restoreRecord(row);
+        break;
+      case "waiter":
+        waiters.restore(row.waiter);
+        break;
+      case "store":
+        this.#memory.keys.restoreHashSeed(row.hashSeed);
+        ledgers.restoreNoRefundsUs(row.noRefundsUs);
+        break;
+    }
   }
 
-  #plainKeys([, name, names, index, packed, steps = []]: PlainKeysRow, now: number): void {
-    const { keys } = this.#memory;
-    const policy = storedPolicy(name, this.#limits[index]!);
-    const numbers = unpackNumbers(packed);
-    const table = keys.tableOf(policy);
-    const slots = this.#growSlots(table, steps);
-    for (let count = 0, saved = 0; count < names.length; count += 1) {
-      const key = names[count]!;
-      const at = count * policy.width;
-      saved += steps[count] ?? 0;
-      const slot = table.findAt(key, slots[saved] ?? 0);
+  #restoreKey({ policy: name, key, state }: KeyRow, now: number): void {
+    const policy = storedPolicy(name, state?.limits ?? []);
+    const wasPresent = this.#removeKey(policy, key);
+    if (state === undefined) return;
+
+    // A full store may turn away a new key, but a key that it already had must not lose its count.
+    const hasRoom = this.#room.makeRoom(policy, key, now, { isNew: !wasPresent });
+    if (!hasRoom && !wasPresent) return;
+
+    const keyState = this.#buildState(state, policy.width, now);
+    this.#memory.keys.tableOf(policy).insert(key, policy.limits, keyState);
+  }
+
+  /** Restores many keys whose state is only numbers. This is the hot path of a restart. */
+  #restorePlainKeys(row: PlainKeysRow, now: number): void {
+    const { keys, numbers, slotSteps } = row;
+    const policy = storedPolicy(row.policy, row.limits);
+    const table = this.#memory.keys.tableOf(policy);
+    const slotHints = this.#growSlotHints(table, slotSteps);
+
+    let writerSlot = 0;
+    for (let index = 0; index < keys.length; index += 1) {
+      const key = keys[index]!;
+      writerSlot += slotSteps[index]!;
+      const slot = table.findAt(key, slotHints[writerSlot] ?? NO_SLOT);
+      const state = { numbers, at: index * policy.width, now, entries: undefined, index: 0 };
+
+      // Half of a file may be updates of known keys. Overwriting one is three times as fast as replacing it, but is
+      // safe only if all keys of the table have the same limits and no metadata.
       if (slot !== undefined && !table.mixed) {
-        slots[saved] = slot;
-        // Half of a file may be later rows of the same keys. To remove and insert them takes three times as long.
-        const slotState = table.stateOf(slot, now);
-        for (let next = 0; next < policy.width; next += 1)
-          slotState.numbers[slotState.at + next] = numbers[at + next]!;
+        copyNumbers(state, table.stateOf(slot, now), policy.width);
+        slotHints[writerSlot] = slot;
         continue;
       }
-      const before = (slot !== undefined || keys.hasWidths) && keys.findAnywhere(policy, key);
-      if (before) before.table.remove(before.slot);
-      const state = { numbers, at, now, entries: undefined, index: 0 };
-      if (before || this.#makeRoom(policy, key, now))
-        slots[saved] = table.insert(key, policy.limits, state);
+
+      // A policy has one table for each size of state, so after a change of limits the key may be in another.
+      const mayBePresent = slot !== undefined || this.#memory.keys.hasWidths;
+      const wasPresent = mayBePresent ? this.#removeKey(policy, key) : false;
+      const hasRoom = wasPresent ? true : this.#room.makeRoom(policy, key, now, NEW_KEY);
+      if (hasRoom) slotHints[writerSlot] = table.insert(key, policy.limits, state);
     }
   }
 
-  /** Returns the known slots of a table, with room for those of a row. A plain array with such gaps is slow. */
-  #growSlots(table: KeyTable, steps: readonly number[]): Int32Array {
-    const known = this.#slots.get(table) ?? new Int32Array();
-    let last = 0;
-    for (const step of steps) last += step;
-    if (last < known.length) return known;
-    const slots = new Int32Array(2 * last + 1);
-    slots.set(known);
-    this.#slots.set(table, slots);
-    return slots;
+  /** Returns whether the store had the key. */
+  #removeKey(policy: Policy, key: CountName): boolean {
+    const location = this.#memory.keys.findAnywhere(policy, key);
+    location?.table.remove(location.slot);
+    return location !== undefined;
   }
 
-  /**
-   * Like KeySpace.makeRoom(), but sweeps only a full store, and misses no key that may be evicted. Pages also have keys
-   * that were evicted later, and those must not take the room of limited ones.
-   */
-  #makeRoom(policy: Policy, key: CountName, now: number, isNew = true): boolean {
-    const { keys } = this.#memory;
-    if (typeof key === "number") {
-      if (isNew) this.#sharedBytes += KEY_BYTES + 8 * policy.width;
-      return true;
-    }
-    keys.trim(policy, [], now);
-    while (keys.freeBytes + this.#sharedBytes <= 0) {
-      this.#spare ??= [...keys.tables()].flatMap(({ table }) =>
-        table.keys.filter((key) => typeof key === "string").map((key) => ({ table, key: key })),
-      );
-      const spare = this.#spare.pop();
-      if (spare === undefined) return keys.makeRoom(policy, now);
-      const slot = spare.table.find(spare.key);
-      if (slot !== undefined && !spare.table.isLimited(slot, now)) spare.table.remove(slot);
-    }
-    this.#spare?.push({ table: keys.tableOf(policy), key });
-    return true;
+  /** Returns a table's hints, with room for the slots of a row. They are sparse, which makes a plain array slow. */
+  #growSlotHints(table: KeyTable, slotSteps: readonly number[]): Int32Array {
+    const hints = this.#slotHints.get(table) ?? new Int32Array();
+    const lastSlot = slotSteps.reduce((slot, step) => slot + step, 0);
+    if (lastSlot < hints.length) return hints;
+
+    const grown = new Int32Array(2 * lastSlot + 1);
+    grown.set(hints);
+    this.#slotHints.set(table, grown);
+    return grown;
   }
 
-  #entries(limits: Limits, saved: SavedEntries | undefined): State["entries"] {
-    return saved?.map((savedEntries, index) => {
-      if (savedEntries === null) return undefined;
-      const list =
-        "to" in savedEntries
-          ? this.#pieces.slice(savedEntries.from, savedEntries.to).flat()
-          : savedEntries;
-      const entries = createEntries(limits[index]!);
-      if (entries instanceof EntryLog) {
-        const numbers = list as number[];
-        entries.movedUs = numbers[0]!;
-        for (let at = 1; at < numbers.length; at += 2) entries.push(numbers[at]!, numbers[at + 1]!);
-      } else for (const permit of list as SavedPermit[]) entries!.add(...permit);
-      return entries;
+  #buildState(saved: SavedState, width: number, now: number): State {
+    const state = briefState(width, now, this.#buildEntries(saved.limits, saved.entries));
+    state.numbers.set(saved.numbers, state.at);
+    if (saved.metadata === undefined) return state;
+    return { ...state, metadata: this.#buildMetadata(saved.metadata) };
+  }
+
+  #buildMetadata(saved: SavedMetadata): KeyMetadata {
+    const inactive = saved.inactive.map(({ id, limit, numbers, entries }) => ({
+      id,
+      limit,
+      numbers: Float64Array.from(numbers),
+      entries: this.#buildEntries([limit], entries),
+    }));
+    return { ...saved, inactive };
+  }
+
+  #buildEntries(limits: Limits, savedByLimit: SavedEntries | undefined): KeyEntries | undefined {
+    return savedByLimit?.map((saved, index) => {
+      if (saved === undefined) return undefined;
+      const lists = saved.kind === "pieces" ? this.#pieces.slice(saved.from, saved.to) : [saved];
+      return joinEntries(limits[index]!, lists);
     });
   }
 
-  #metadata([
-    choice,
-    block,
-    [units, from, until],
-    inactiveUntil,
-    counts,
-  ]: SavedMetadata): KeyMetadata {
-    const inactive = counts.map(([id, index, numbers, entries]) => ({
-      id,
-      limit: this.#limits[index]![0]!,
-      numbers: Float64Array.from(numbers),
-      entries: this.#entries(this.#limits[index]!, entries),
-    }));
-    const [blockedUntil, blockUs] = block;
-    return {
-      choice,
-      blockedUntil,
-      blockUs,
-      inactive,
-      merged: { units, from, until },
-      inactiveUntil,
-    };
-  }
-
-  #ledger([, name, saved]: LedgerRow): void {
+  #restoreLedger({ name, ledger }: LedgerRow): void {
     const { ledgers } = this.#memory.commands.keys;
     ledgers.records.delete(name);
-    if (saved === undefined) return;
-    const [expiresAt, resetAt, rules, refunds, packed] = saved;
-    const { holds, tallies } = unpackLedgerEntries(packed);
-    const unstored = { bytes: 0, before: undefined, after: undefined };
-    const ledger = { name, expiresAt, resetAt, rules, refunds, holds, tallies, ...unstored };
-    ledgers.remember(ledger, 0, 0);
+    if (ledger !== undefined) ledgers.restore(ledger);
   }
 
-  #waiter([, name, id, since, headStartUs, expiresAt]: WaiterRow): void {
-    const waiter = { name, id, since, headStartUs, expiresAt, bytes: 0 };
-    const { waiters } = this.#memory.commands.keys;
-    waiters.records.set({ ...waiter, before: undefined, after: undefined }, 0);
-  }
-
-  #record([, name, saved]: RecordRow): void {
+  #restoreRecord({ name, record: saved }: RecordRow): void {
     const { records } = this.#memory.commands;
     records.delete(name);
     if (saved === undefined) return;
-    const [status, [at, ttlUs, expiresAt], asked, savedParts] = saved;
-    const parts = savedParts.map(([[policyName, index, identity, choice], key, cost, answer]) => {
-      const limits = this.#limits[index]!;
-      const create = () => ({
-        ...storedPolicy(policyName, limits),
-        rules: encodeRules(limits),
-        identity,
-        choice,
-      });
-      const policy = getOrCreate(this.#byIdentity, identity, create);
-      const numbers = answer.map((number) => number ?? Number.POSITIVE_INFINITY);
-      return { policy, key, cost, answer: readPart({ numbers, position: 0 }, policy, cost, at) };
-    });
+
+    const { status, at, ttlUs, asked } = saved;
+    const { id } = splitRecordName(name);
+    const parts = saved.parts.map((part) => this.#buildPart(part, at));
     const answers = parts.map(({ answer }) => answer);
-    const record = new Recorded(splitRecordName(name)[1], { asked, parts, ttlUs }, answers, at);
-    records.set(Object.assign(record, { status, expiresAt }), 0);
+
+    const record = new RecordedAnswer({ id, asked, parts, ttlUs }, status, answers, at);
+    // The record may have been extended or cut short since it was made.
+    record.expiresAt = saved.expiresAt;
+    records.restore(record);
   }
+
+  #buildPart({ policy: savedPolicy, key, cost, answer }: SavedPart, at: number): RecordedPart {
+    const { name, limits, identity, choice } = savedPolicy;
+    const policy = getOrCreate(this.#policiesByIdentity, identity, () => {
+      return { ...storedPolicy(name, limits), rules: encodeRules(limits), identity, choice };
+    });
+
+    const reader = { numbers: answer, position: 0 };
+    return { policy, key, cost, answer: readPart(reader, policy, cost, at) };
+  }
+}
+
+/** Builds the log or the permits of a limit, from one saved list or from its pieces. */
+function joinEntries(limit: CompiledLimit, lists: readonly EntryList[]): KeyEntries[number] {
+  const entries = createEntries(limit);
+
+  if (entries instanceof EntryLog) {
+    // The layout is [movedUs, time, units, time, units, ...].
+    const numbers = lists.flatMap((list) => (list.kind === "log" ? list.numbers : []));
+    entries.movedUs = numbers[0]!;
+    for (let index = 1; index < numbers.length; index += 2) {
+      entries.push(numbers[index]!, numbers[index + 1]!);
+    }
+  } else if (entries instanceof Permits) {
+    const permits = lists.flatMap((list) => (list.kind === "permits" ? list.permits : []));
+    for (const { id, units, expiresAt } of permits) {
+      entries.add(id, units, expiresAt);
+    }
+  }
+  return entries;
 }

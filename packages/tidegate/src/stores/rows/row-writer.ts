@@ -1,274 +1,283 @@
-// Writes data of a memory store as pages of rows.
+// Saves data of a memory store as pages of rows; saved-row.ts describes them. Add rows until `isFull`, and then take
+// the pages. A page takes less than a millisecond, so that a large store can be saved between requests.
 
-import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/state/entry-log.ts";
 import { type KeyMetadata, metadataOf } from "../../algorithms/state/metadata.ts";
-import type { LinkedPermit, Permits } from "../../algorithms/state/permits.ts";
-import type { State } from "../../algorithms/state/state.ts";
+import type { Permits } from "../../algorithms/state/permits.ts";
+import { type KeyEntries, type State, widthOf } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { Command, Part } from "../../ports/store.ts";
-import type { KeyLedger } from "../memory/key-ledgers.ts";
+import { type LedgerData, nameOfLedger } from "../memory/key-ledgers.ts";
 import type { KeyLocation } from "../memory/key-space.ts";
-import type { CountName, KeyTable } from "../memory/key-table.ts";
+import { ANY_TIME, type CountName, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
-import type { OldestWaiter } from "../memory/oldest-waiters.ts";
-import { nameOfRecord, type Recorded } from "../memory/recorded-answers.ts";
-import { recordName } from "../memory/records.ts";
+import type { WaiterData } from "../memory/oldest-waiters.ts";
+import { nameOfRecord, type RecordedAnswer } from "../memory/recorded-answers.ts";
+import { splitRecordName } from "../memory/records.ts";
 import { writePart } from "../part-answer.ts";
-import { needsRecords } from "../request-identity.ts";
-import { writeLimits } from "./limit-format.ts";
-import {
-  type KeyRow,
-  type Page,
-  type PieceRow,
-  packLedgerEntries,
-  packNumbers,
-  type SavedEntries,
-  type SavedMetadata,
-  type SavedPart,
-  type SavedPermit,
-  type SavedRow,
-  splitRecordName,
-  VERSION,
-} from "./row-format.ts";
+import type { RecordLocation } from "./command-records.ts";
+import { encodePage } from "./row-format.ts";
+import type {
+  EntryList,
+  Limits,
+  PieceRange,
+  SavedEntries,
+  SavedMetadata,
+  SavedPart,
+  SavedPermit,
+  SavedRow,
+} from "./saved-row.ts";
 
-/** The weight of a page that takes less than a millisecond. */
-const PAGE_WEIGHT = 2_000;
+/** The relative work of writing each kind of data. */
+const WEIGHT = {
+  fullPage: 2_000,
+  row: 4,
+  plainNumber: 0.5,
+  entry: 2,
+  metadata: 1,
+  inactiveCount: 4,
+  ledger: 8,
+  recordPart: 12,
+} as const;
+
+/** A log or a list of permits with more entries is split into pieces of this size, each on a page of its own. */
 const PIECE_ENTRIES = 1_000;
 
-/** A record belongs to the first part of the command that made it. */
-export interface RecordLocation {
-  readonly first: Part;
-  readonly id: string;
+/** Keys with the same limits and nothing but numbers, while they are collected for one row. */
+interface PlainKeys {
+  readonly width: number;
+  readonly keys: CountName[];
+  readonly numbers: number[];
+  readonly slotSteps: number[];
+  lastSlot: number;
 }
 
-/** The lists of a PlainKeysRow, and the slot of its last key. */
-type PlainKeys = { keys: CountName[]; numbers: number[]; steps: number[]; slot: number };
-
-/** Returns the records that a command may use. Its other rows are those of its parts. */
-export function listRecords(command: Command): RecordLocation[] {
-  if ("id" in command)
-    return needsRecords(command) ? command.parts.map((first) => ({ first, id: command.id })) : [];
-  if (command.kind !== "take" && command.kind !== "give") return [];
-  const first = command.kind === "take" ? command.parts[0]! : command.part;
-  const ownRecord = command.record ? [{ first, id: command.record.id }] : [];
-  return command.kind === "give" && command.undoes ? [...ownRecord, command.undoes] : ownRecord;
-}
-
-/** Collects rows until pages() is called. Do not use the store in between. */
+/** Rows refer to the store's data until their page is taken, so do not use the store in between. */
 export class RowWriter {
   readonly #memory: InMemory;
-  readonly #maxEntries: number;
-  readonly #limits = new Map<readonly CompiledLimit[], number>();
+  readonly #splitsLongLists: boolean;
   #rows: SavedRow[] = [];
-  /** The work for the page so far. A key with one token bucket counts 1. */
   #weight = 0;
-  /** They create the pieces that the rows refer to, from copies. */
-  #pieces: (() => PieceRow[1])[] = [];
-  /** The pages that pages() has yet to return. A later call returns them first, so that no older row comes last. */
-  readonly #queue: (() => string)[] = [];
+  /** Each function creates one piece from a copy of its list, so that this work is spread over the pages too. */
+  #pieces: (() => EntryList)[] = [];
+  /** If a caller stops between two pages, the next call returns the rest first: no older row may come last. */
+  readonly #unsentPages: (() => string)[] = [];
 
-  /** @param maxEntries of a list within its page. Longer ones are written in pieces. */
-  constructor(memory: InMemory, maxEntries = PIECE_ENTRIES) {
+  constructor(memory: InMemory, { splitsLongLists }: { splitsLongLists: boolean }) {
     this.#memory = memory;
-    this.#maxEntries = maxEntries;
+    this.#splitsLongLists = splitsLongLists;
   }
 
   get isFull(): boolean {
-    return this.#weight >= PAGE_WEIGHT;
+    return this.#weight >= WEIGHT.fullPage;
   }
 
-  /** Returns the rows so far as strings without line breaks, and begins anew. The store may be used between two. */
-  *pages(): Generator<string, void> {
-    for (const [index, create] of this.#pieces.entries())
-      this.#queue.push(() =>
-        JSON.stringify([VERSION, [], [["e", create()]], index] satisfies Page),
-      );
-    const page = this.page();
-    this.#queue.push(() => JSON.stringify(page));
-    while (this.#queue.length > 0) yield this.#queue.shift()!();
+  /** Returns a page for each piece, and then one with the rows so far. The store may be used between two pages. */
+  *takePages(): Generator<string, void> {
+    for (const [piecesBefore, createList] of this.#pieces.entries()) {
+      this.#unsentPages.push(() => {
+        return encodePage({ rows: [{ kind: "piece", list: createList() }], piecesBefore });
+      });
+    }
+    const lastPage = this.takePage();
+    this.#unsentPages.push(() => lastPage);
+
+    while (this.#unsentPages.length > 0) {
+      const createPage = this.#unsentPages.shift()!;
+      yield createPage();
+    }
   }
 
-  /** Returns the rows so far without their pieces, and begins anew. It takes a fraction of the time of pages(). */
-  page(): Page {
-    const page: Page = [VERSION, [], this.#rows, this.#pieces.length];
-    for (const limits of this.#limits.keys()) page[1].push(writeLimits(limits));
-    this.#limits.clear();
+  /** Returns the rows so far as one page, and begins anew. If lists are split, use takePages() instead. */
+  takePage(): string {
+    const page = encodePage({ rows: this.#rows, piecesBefore: this.#pieces.length });
     this.#rows = [];
     this.#pieces = [];
     this.#weight = 0;
     return page;
   }
 
-  /** Adds the state of a key, or its absence. Also adds the count that it shares if the store is full. */
-  key(policy: Policy, key: string): void {
+  /** Adds the state of a key, or its absence. If the store was full, also adds the count that the key may share. */
+  addKey(policy: Policy, key: string): void {
     const { keys } = this.#memory;
     const location = keys.findAnywhere(policy, key);
-    if (location === undefined) this.#add(["k", policy.name, key]);
-    else this.#key(policy.name, key, location);
-    if (keys.hashStart === undefined) return;
-    const name = keys.sharedName(key);
-    const shared = keys.findAnywhere(policy, name);
-    if (shared !== undefined) this.#key(policy.name, name, shared);
+    if (location === undefined) {
+      this.#add({ kind: "key", policy: policy.name, key, state: undefined });
+    } else {
+      this.#addState(policy.name, key, location);
+    }
+
+    if (keys.hashSeed === undefined) return;
+    const sharedName = keys.sharedName(key);
+    const shared = keys.findAnywhere(policy, sharedName);
+    if (shared !== undefined) this.#addState(policy.name, sharedName, shared);
   }
 
   /** Adds the keys in some slots of a table, from `slots[from]` on, until the page is full. Returns the next index. */
-  slots(policy: string, table: KeyTable, slots: readonly number[], from: number): number {
-    const plain = new Map<readonly CompiledLimit[], PlainKeys>();
-    let next = from;
-    for (; next < slots.length && !this.isFull; next += 1) {
-      const slot = slots[next]!;
+  addSlots(policy: string, table: KeyTable, slots: readonly number[], from: number): number {
+    const plainByLimits = new Map<Limits, PlainKeys>();
+
+    let index = from;
+    for (; index < slots.length && !this.isFull; index += 1) {
+      const slot = slots[index]!;
       const key = table.keys[slot];
       if (key === undefined) continue;
-      const state = table.wholeOf(slot, 0);
+
+      const state = table.wholeOf(slot, ANY_TIME);
       if (state.entries || state.metadata) {
-        this.#key(policy, key, { table, slot });
+        this.#addState(policy, key, { table, slot });
         continue;
       }
-      const limits = table.limitsOf(slot);
-      if (!plain.has(limits)) plain.set(limits, { keys: [], numbers: [], steps: [], slot: 0 });
-      const group = plain.get(limits)!;
-      group.keys.push(key);
-      group.steps.push(slot - group.slot);
-      group.slot = slot;
-      this.#weight += pushNumbers(group.numbers, limits, state) / 2;
-    }
-    for (const [limits, { keys, numbers, steps }] of plain)
-      this.#add(["p", policy, keys, this.#internLimits(limits), packNumbers(numbers), steps]);
-    return next;
-  }
 
-  #key(policy: string, key: CountName, { table, slot }: KeyLocation): void {
-    const limits = table.limitsOf(slot);
-    const state = table.wholeOf(slot, 0);
-    const numbers: number[] = [];
-    pushNumbers(numbers, limits, state);
-    const row: KeyRow = ["k", policy, key, this.#internLimits(limits), numbers];
-    if (state.entries || state.metadata) row.push(0, this.#entries(state.entries));
-    if (state.metadata) row[7] = this.#metadata(metadataOf(state));
-    this.#add(row);
+      const limits = table.limitsOf(slot);
+      let plain = plainByLimits.get(limits);
+      if (plain === undefined) {
+        plain = { width: widthOf(limits), keys: [], numbers: [], slotSteps: [], lastSlot: 0 };
+        plainByLimits.set(limits, plain);
+      }
+      plain.keys.push(key);
+      plain.slotSteps.push(slot - plain.lastSlot);
+      plain.lastSlot = slot;
+      appendNumbers(plain.numbers, state, plain.width);
+      this.#weight += WEIGHT.plainNumber * plain.width;
+    }
+
+    for (const [limits, { keys, numbers, slotSteps }] of plainByLimits) {
+      const packed = new Float64Array(numbers);
+      this.#add({ kind: "plain keys", policy, limits, keys, numbers: packed, slotSteps });
+    }
+    return index;
   }
 
   /** Adds the ledger of a key, or its absence. */
-  addLedger(policy: Policy, key: string): void {
-    const name = recordName(policy.name, key, "");
-    const ledger = this.#memory.commands.keys.ledgers.records.find(name, 0);
-    if (ledger === undefined) this.#add(["h", name]);
-    else this.ledger(ledger);
+  addLedgerOf(policy: Policy, key: string): void {
+    const name = nameOfLedger(policy, key);
+    const ledger = this.#memory.commands.keys.ledgers.records.findEvenIfExpired(name);
+    if (ledger === undefined) {
+      this.#add({ kind: "ledger", name, ledger: undefined });
+    } else {
+      this.addLedger(ledger);
+    }
   }
 
-  ledger(ledger: KeyLedger): void {
-    const { name, expiresAt, resetAt, rules, refunds } = ledger;
-    this.#add(["h", name, [expiresAt, resetAt, rules, refunds, packLedgerEntries(ledger)]], 8);
+  addLedger(ledger: LedgerData): void {
+    this.#add({ kind: "ledger", name: ledger.name, ledger }, WEIGHT.ledger);
   }
 
-  /** Adds a record, or its absence. */
-  recordAt({ first, id }: RecordLocation, now: number): void {
-    const { commands } = this.#memory;
-    // An expired record counts again after a step back of the clock.
-    const record = commands.findRecord(first, id, now) ?? commands.findRecord(first, id, 0);
-    if (record === undefined) this.#add(["r", nameOfRecord(first, id)]);
-    else this.record(record);
+  /** Adds a record, or its absence. An expired record is saved too: it counts again if the clock steps back. */
+  addRecordAt({ first, id }: RecordLocation): void {
+    const name = nameOfRecord(first, id);
+    const record = this.#memory.commands.records.findEvenIfExpired(name);
+    if (record === undefined) {
+      this.#add({ kind: "record", name, record: undefined });
+    } else {
+      this.addRecord(record);
+    }
   }
 
-  record(record: Recorded): void {
-    const { name, status, at, ttlUs, expiresAt, asked } = record;
-    const [firstKey] = splitRecordName(name);
-    const parts = record.parts(firstKey);
-    const saved = parts.map(({ policy, key, cost, answer }): SavedPart => {
+  addRecord(recorded: RecordedAnswer): void {
+    const { name, status, at, ttlUs, expiresAt, asked } = recorded;
+    const firstKey = splitRecordName(name).key;
+    const parts = recorded.parts(firstKey).map(({ policy, key, cost, answer }): SavedPart => {
       const numbers: number[] = [];
       writePart(numbers, policy, answer);
-      const limits = this.#internLimits(policy.limits);
-      return [[policy.name, limits, policy.identity, policy.choice], key, cost, numbers];
+      return { policy, key, cost, answer: numbers };
     });
-    const times: [number, number, number] = [at, ttlUs, expiresAt];
-    this.#add(["r", name, [status, times, asked, saved]], 12 * parts.length);
+
+    const record = { status, at, ttlUs, expiresAt, asked, parts };
+    this.#add({ kind: "record", name, record }, WEIGHT.recordPart * parts.length);
   }
 
-  waiter({ name, id, since, headStartUs, expiresAt }: OldestWaiter): void {
-    this.#add(["w", name, id, since, headStartUs, expiresAt]);
+  addWaiter(waiter: WaiterData): void {
+    this.#add({ kind: "waiter", waiter });
   }
 
-  store(): void {
-    const { keys, commands } = this.#memory;
-    this.#add(["s", keys.hashStart ?? null, commands.keys.ledgers.noRefundsUs]);
+  /** Adds the numbers that belong to the whole store. */
+  addStoreRow(): void {
+    const { hashSeed } = this.#memory.keys;
+    const { noRefundsUs } = this.#memory.commands.keys.ledgers;
+    this.#add({ kind: "store", hashSeed, noRefundsUs });
   }
 
-  #add(row: SavedRow, weight = 4): void {
+  #add(row: SavedRow, weight: number = WEIGHT.row): void {
     this.#rows.push(row);
     this.#weight += weight;
   }
 
-  #internLimits(limits: readonly CompiledLimit[]): number {
-    return this.#limits.get(limits) ?? this.#limits.set(limits, this.#limits.size).size - 1;
+  #addState(policy: string, key: CountName, { table, slot }: KeyLocation): void {
+    const limits = table.limitsOf(slot);
+    const state = table.wholeOf(slot, ANY_TIME);
+    const numbers: number[] = [];
+    appendNumbers(numbers, state, widthOf(limits));
+
+    const entries = this.#saveEntries(state.entries);
+    const metadata = state.metadata ? this.#saveMetadata(metadataOf(state)) : undefined;
+    this.#add({ kind: "key", policy, key, state: { limits, numbers, entries, metadata } });
   }
 
-  #entries(entries: State["entries"]): SavedEntries {
-    if (entries === undefined) return null;
-    return Array.from(entries, (stored) => {
-      if (stored === undefined) return null;
-      const size = stored instanceof EntryLog ? stored.size : stored.held.size;
-      this.#weight += 2 * size;
-      if (size <= this.#maxEntries)
-        return stored instanceof EntryLog
-          ? writeLog(stored, 0, size)
-          : listPermits(stored).map(writePermit);
-      const copy = stored instanceof EntryLog ? stored.copy() : listPermits(stored);
-      const from = this.#pieces.length;
-      for (let at = 0; at < size; at += PIECE_ENTRIES)
-        this.#pieces.push(() =>
-          copy instanceof EntryLog
-            ? packNumbers(writeLog(copy, at))
-            : copy.slice(at, at + PIECE_ENTRIES).map(writePermit),
-        );
-      return { from, to: this.#pieces.length };
+  #saveMetadata(metadata: KeyMetadata): SavedMetadata {
+    this.#weight += WEIGHT.metadata + WEIGHT.inactiveCount * metadata.inactive.length;
+    const inactive = metadata.inactive.map(({ id, limit, numbers, entries }) => {
+      return { id, limit, numbers: [...numbers], entries: this.#saveEntries(entries) };
+    });
+    return { ...metadata, inactive };
+  }
+
+  #saveEntries(entriesByLimit: KeyEntries | undefined): SavedEntries | undefined {
+    if (entriesByLimit === undefined) return undefined;
+
+    return Array.from(entriesByLimit, (entries) => {
+      if (entries === undefined) return undefined;
+      return entries instanceof EntryLog ? this.#saveLog(entries) : this.#savePermits(entries);
     });
   }
 
-  #metadata({
-    choice,
-    blockedUntil,
-    blockUs,
-    merged,
-    inactiveUntil,
-    inactive,
-  }: KeyMetadata): SavedMetadata {
-    this.#weight += 1 + 4 * inactive.length;
-    return [
-      choice,
-      [blockedUntil, blockUs],
-      [merged.units, merged.from, merged.until],
-      inactiveUntil,
-      inactive.map(({ id, limit, numbers, entries }) => {
-        return [id, this.#internLimits([limit]), [...numbers], this.#entries(entries)];
-      }),
-    ];
+  #saveLog(log: EntryLog): EntryList | PieceRange {
+    this.#weight += WEIGHT.entry * log.size;
+    if (!this.#needsPieces(log.size)) return sliceLog(log, 0, log.size);
+
+    const copy = log.copy();
+    return this.#addPieces(copy.size, (from, to) => sliceLog(copy, from, to));
+  }
+
+  #savePermits({ list }: Permits): EntryList | PieceRange {
+    // The list is in the order of expiry, in which the reader can add them fastest.
+    const permits: SavedPermit[] = [];
+    for (let permit = list.first; permit !== undefined; permit = permit.after) {
+      permits.push(permit);
+    }
+
+    this.#weight += WEIGHT.entry * permits.length;
+    if (!this.#needsPieces(permits.length)) return { kind: "permits", permits };
+    return this.#addPieces(permits.length, (from, to) => {
+      return { kind: "permits", permits: permits.slice(from, to) };
+    });
+  }
+
+  #needsPieces(entries: number): boolean {
+    return this.#splitsLongLists && entries > PIECE_ENTRIES;
+  }
+
+  #addPieces(entries: number, slice: (from: number, to: number) => EntryList): PieceRange {
+    const firstPiece = this.#pieces.length;
+    for (let from = 0; from < entries; from += PIECE_ENTRIES) {
+      const to = Math.min(from + PIECE_ENTRIES, entries);
+      this.#pieces.push(() => slice(from, to));
+    }
+    return { kind: "pieces", from: firstPiece, to: this.#pieces.length };
   }
 }
 
-/** Returns how many numbers the key has. */
-function pushNumbers(into: number[], limits: readonly CompiledLimit[], keyState: State): number {
-  let { at } = keyState;
-  for (const { width } of limits)
-    for (const end = at + width; at < end; at += 1) into.push(keyState.numbers[at]!);
-  return at - keyState.at;
+function appendNumbers(target: number[], { numbers, at }: State, width: number): void {
+  for (let index = at; index < at + width; index += 1) {
+    target.push(numbers[index]!);
+  }
 }
 
-/** Returns the entries of one piece. */
-function writeLog(log: EntryLog, from: number, count = PIECE_ENTRIES): number[] {
+/** Only the first slice of a log begins with its `movedUs`, so that the slices can simply be joined. */
+function sliceLog(log: EntryLog, from: number, to: number): EntryList {
   const numbers = from === 0 ? [log.movedUs] : [];
-  for (let index = from; index < Math.min(from + count, log.size); index += 1)
+  for (let index = from; index < to; index += 1) {
     numbers.push(log.timeAt(index), log.unitsAt(index));
-  return numbers;
-}
-
-/** In the order of their expiry, in which they are added fastest. */
-function listPermits({ list }: Permits): LinkedPermit[] {
-  const permits: LinkedPermit[] = [];
-  for (let permit = list.first; permit; permit = permit.after) permits.push(permit);
-  return permits;
-}
-
-function writePermit({ id, units, expiresAt }: LinkedPermit): SavedPermit {
-  return [id, units, expiresAt];
+  }
+  return { kind: "log", numbers };
 }

@@ -1,44 +1,58 @@
-// Notices if a database has lost committed rows. Each store numbers its commits in a row of its own. If that row is
-// gone or has an earlier number, the counts of the same commits are gone too.
+// Notices if a database has lost committed rows, as after the restore of a backup. Each store keeps a counter in a row
+// of its own, the mark, and raises it together with the counts that it commits. If that row is later gone or has a
+// lower number, those counts are gone too.
 
 import { createSystemId } from "../../runtime/system.ts";
-import { MARK, type RowChange } from "../rows/row-batch.ts";
+import type { RowChange, StoredRows } from "../rows/row-batch.ts";
+import { MARK_PREFIX } from "../rows/row-calls.ts";
 
 /** Shortest time between two marks. A loss of no more than this span can go unnoticed. */
-const EVERY_US = 10_000;
-/** The same while there are only checks of short limits. A mark would make each of them wait for the disk. */
-const SHORT_EVERY_US = 1_000_000;
-/** A mark lasts for one to two days, and its expiry changes once a day. */
+const INTERVAL_US = 10_000;
+/** The same for commits that would not otherwise wait for the disk. A mark makes them wait, so it is rarer. */
+const NON_DURABLE_INTERVAL_US = 1_000_000;
 const DAY_S = 86_400;
 
 export class DataMark {
-  readonly name = MARK + createSystemId();
+  /** The name of the row. */
+  readonly name = MARK_PREFIX + createSystemId();
   #committed: RowChange | undefined;
+  /** On the steady clock of this process. */
   #committedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param at on the steady clock of this process. */
-  isDue(at: number, hasDurableCall: boolean): boolean {
-    return at - this.#committedAt >= (hasDurableCall ? EVERY_US : SHORT_EVERY_US);
+  /** Whether a transaction that starts at this instant of the steady clock should check and raise the mark. */
+  isDue(startedAt: number, { hasDurableCall }: { hasDurableCall: boolean }): boolean {
+    const intervalUs = hasDurableCall ? INTERVAL_US : NON_DURABLE_INTERVAL_US;
+    return startedAt - this.#committedAt >= intervalUs;
   }
 
-  /** Whether the rows lack the last mark. Returns true once for each loss. */
-  findLoss(stored: ReadonlyMap<string, string>, now: number): boolean {
+  /** Whether the rows lack the last committed mark, although it has not expired at the database's time `now`. */
+  isLost(stored: StoredRows, now: number): boolean {
     const last = this.#committed;
     if (last === undefined || now / 1_000_000 >= last.expires) return false;
-    // A higher number is from a commit whose answer was lost.
-    if (Number(stored.get(this.name)) >= Number(last.text)) return false;
+
+    // A higher number is no loss: it is from a commit whose answer did not reach us.
+    return this.#storedNumber(stored) < Number(last.text);
+  }
+
+  /** Forgets the last mark, so that its loss is reported only once. */
+  forget(): void {
     this.#committed = undefined;
-    return true;
   }
 
-  /** Returns the mark for the next commit. */
-  next(stored: ReadonlyMap<string, string>, now: number): RowChange {
-    const expires = DAY_S * (Math.floor(now / 1_000_000 / DAY_S) + 2);
-    return { name: this.name, text: `${(Number(stored.get(this.name)) || 0) + 1}`, expires };
+  /** Returns the row for the next commit. It lasts for one to two days, so that its expiry changes only once a day. */
+  next(stored: StoredRows, now: number): RowChange {
+    const today = Math.floor(now / 1_000_000 / DAY_S);
+    const text = `${this.#storedNumber(stored) + 1}`;
+    return { name: this.name, text, expires: DAY_S * (today + 2) };
   }
 
-  confirm(mark: RowChange, at: number): void {
+  /** Call it when a row from next() has been committed. */
+  confirm(mark: RowChange, startedAt: number): void {
     this.#committed = mark;
-    this.#committedAt = at;
+    this.#committedAt = startedAt;
+  }
+
+  #storedNumber(stored: StoredRows): number {
+    return Number(stored.get(this.name)) || 0;
   }
 }

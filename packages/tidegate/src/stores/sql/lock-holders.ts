@@ -1,5 +1,6 @@
 // Tells a busy row from a stuck one. Nodes that take turns hold a row in ever new transactions, and none of those lasts
-// longer than TRANSACTION_MS. A transaction that stays open is an outage for the keys that it holds.
+// longer than TRANSACTION_MS. If the same transaction holds a row for longer, it is probably a forgotten session of
+// another program. That is an outage for the keys that it holds.
 
 import { KeyUnavailableError } from "../../errors.ts";
 import { setNewest } from "../../platform/collections.ts";
@@ -9,23 +10,28 @@ import { TRANSACTION_MS } from "./row-database.ts";
 const MAX_HOLDERS = 1_024;
 
 export class LockHolders {
-  /** By id: when a transaction was first found with a row. The one that was found last stands last. */
-  readonly #firstSeen = new Map<string, number>();
+  /** By the id of a transaction: when we first found it holding a row. Those not seen for longest are dropped first. */
+  readonly #firstSeenAt = new Map<string, number>();
 
   /**
-   * Returns an error for each row that is stuck.
-   * @param holders the id of a transaction by row, read between `from` and `to`, in microseconds.
+   * Records the holders, and returns an error for each row that is stuck.
+   * @param holders the id of a transaction by row. They were read between `from` and `to`, in microseconds.
    */
   findStuck(holders: ReadonlyMap<string, string>, from: number, to: number): Map<string, Error> {
     const errors = new Map<string, Error>();
     for (const [row, id] of holders) {
-      const since = this.#firstSeen.get(id) ?? to;
-      setNewest(this.#firstSeen, id, since, MAX_HOLDERS);
-      if (from - since < 1_000 * TRANSACTION_MS) continue;
-      const remedy = "find it by backend_xid in pg_stat_activity, and end it";
-      const message = `transaction ${id} keeps the row of a key locked; ${remedy}`;
-      errors.set(row, new KeyUnavailableError(message));
+      // We count from the end of the first read to the start of this one, so that a slow read accuses nobody.
+      const firstSeenAt = this.#firstSeenAt.get(id) ?? to;
+      setNewest(this.#firstSeenAt, id, firstSeenAt, MAX_HOLDERS);
+
+      const isStuck = from - firstSeenAt >= 1_000 * TRANSACTION_MS;
+      if (isStuck) errors.set(row, createStuckError(id));
     }
     return errors;
   }
+}
+
+function createStuckError(id: string): Error {
+  const remedy = "find it by backend_xid in pg_stat_activity, and end it";
+  return new KeyUnavailableError(`transaction ${id} keeps the row of a key locked; ${remedy}`);
 }

@@ -1,4 +1,5 @@
-// A connection of the package pg, while a transaction has it.
+// The connection to PostgreSQL, through the package pg. The store has a pool of one connection, and each transaction
+// borrows it as a session. A session sends several statements in one round trip.
 
 import pg, { type Connection, type PoolClient } from "pg";
 import { HAS_PLACEHOLDER, hasPlaceholder } from "../../options/placeholder.ts";
@@ -16,8 +17,9 @@ class ClosingClient extends pg.Client {
   override connect(callback: (error?: Error) => void): void {
     super.connect((error: Error) => {
       // By now, pg has read the password from its source: also from a function, PGPASSWORD or .pgpass.
-      if (hasPlaceholder(this.password))
+      if (hasPlaceholder(this.password)) {
         error = new Error(`the password ${HAS_PLACEHOLDER}; pass the password itself`);
+      }
       if (error) this.connection.stream.destroy();
       callback(error);
     });
@@ -42,44 +44,71 @@ export function createPool(config: pg.ClientConfig): pg.Pool {
 }
 
 export class PostgresSession {
-  /** Whether counts may have been committed. */
-  commits = false;
   readonly #client: PoolClient;
   readonly #prepared: PreparedStatements;
+  #hasSentCommit = false;
   #hasEnded = false;
   /** Why the server has closed the connection. Without a listener, that error would end the process. */
   #failure: Error | undefined;
-  readonly #listener = (error: Error) => {
+  readonly #onError = (error: Error) => {
     this.#failure ??= error;
   };
 
   constructor(client: PoolClient, prepared: PreparedStatements) {
     this.#client = client;
     this.#prepared = prepared;
-    client.on("error", this.#listener);
+    client.on("error", this.#onError);
+  }
+
+  /** Whether counts may have been committed, even if no answer has arrived. */
+  get hasSentCommit(): boolean {
+    return this.#hasSentCommit;
   }
 
   /** Runs statements in one round trip, and returns the rows of each. An error skips the rest. */
   run(...statements: Statement[]): Promise<TextRows[]> {
     return new Promise((resolve, reject) => {
-      if (this.#failure !== undefined) return reject(this.#failure);
-      const pipeline = new Pipeline(statements, this.#prepared, (error) =>
-        error ? reject(error) : resolve(pipeline.results),
-      );
+      if (this.#failure !== undefined) {
+        reject(this.#failure);
+        return;
+      }
+
+      const pipeline = new Pipeline(statements, this.#prepared, (error) => {
+        if (error) reject(error);
+        else resolve(pipeline.results);
+      });
       this.#client.query(pipeline);
     });
   }
 
-  end(closes: boolean): void {
+  /**
+   * Runs the last statements of a transaction, and commits it.
+   * @param tag an SQL comment, by which the commit can be found in pg_stat_activity.
+   */
+  commit(statements: readonly Statement[], tag: string): Promise<TextRows[]> {
+    this.#hasSentCommit = true;
+    return this.run(...statements, [`COMMIT ${tag}`]);
+  }
+
+  /** Ends the session, and returns its connection to the pool. */
+  release(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#client.release(closes);
-    if (!closes) this.#client.removeListener("error", this.#listener);
+    this.#client.release(false);
+    this.#client.removeListener("error", this.#onError);
+  }
+
+  /** Ends the session, and closes its connection. The listener stays, because closing may raise an error too. */
+  close(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#client.release(true);
   }
 }
 
 /**
- * A custom query, as in pg-cursor: pg's own has either parameters or several statements.
+ * A custom query, as in pg-cursor, because pg's own can have either parameters or several statements. pg calls `submit`
+ * to send it, and the `handle` methods with the server's messages.
  * Source: PostgreSQL's documentation, "Message Flow", "Pipelining".
  */
 class Pipeline {
@@ -90,6 +119,7 @@ class Pipeline {
   callback: (error?: Error) => void;
   readonly #statements: readonly Statement[];
   readonly #prepared: PreparedStatements;
+  /** The rows of the statement whose answer is arriving. */
   #rows: TextRows = [];
 
   constructor(
@@ -104,6 +134,7 @@ class Pipeline {
   }
 
   submit(connection: Connection): void {
+    // Corking sends all messages in one write.
     connection.stream.cork();
     for (const [text, ...values] of this.#statements) {
       const statement = this.#prepared.prepare(connection, text);

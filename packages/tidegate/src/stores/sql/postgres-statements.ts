@@ -1,5 +1,7 @@
-// The SQL of the store in PostgreSQL. All settings end with their transaction, so a pooler may pass each transaction to
-// another session.
+// The SQL of the store in PostgreSQL. It has one table, whose rows have a name, a state as text, and the second from
+// which they may be deleted. postgres-rows.ts combines these statements into transactions.
+//
+// All settings end with their transaction, so a connection pooler may pass each transaction to another session.
 
 import type { RowChange } from "../rows/row-batch.ts";
 import type { Statement } from "./postgres-session.ts";
@@ -11,9 +13,11 @@ import { TRANSACTION_MS } from "./row-database.ts";
  */
 const MIN_WAIT_MS = 25;
 const MAX_WAIT_MS = 250;
-const WAIT_SHARE = 0.25;
+const WAIT_SHARE_OF_AGE = 0.25;
+
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
+
 /**
  * With row_security off, a policy that would hide rows causes an error instead. With enable_seqscan off, a prepared
  * statement uses the index even if it was planned while the table was nearly empty. If a migration has dropped an
@@ -22,12 +26,17 @@ const STATEMENT_MS = 0.8 * TRANSACTION_MS;
 const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true),
   set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`;
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
-/** A node that vanishes in the middle of a message does not count as idle. PostgreSQL has this setting from 17 on. */
+
+/**
+ * A node that vanishes in the middle of a message does not count as idle, so its transaction needs a maximum age too.
+ * Before PostgreSQL 17 the setting is missing, and a value that the administrator has set stays as it is.
+ */
 const MAX_AGE = `CASE current_setting('transaction_timeout', true)
   WHEN '0' THEN set_config('transaction_timeout', '5s', true) END`;
 const LOCK_SETTINGS = `${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true),
   ${MAX_AGE}`;
-/** In microseconds. Not now(): that is the time before the locks were taken. */
+
+/** The time in microseconds. now() would return the start of the transaction, before its locks were taken. */
 const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
 
 /**
@@ -41,6 +50,7 @@ export const SET_UP: Statement = select(SETTINGS);
 export const READ_CLOCK: Statement = select(CLOCK);
 export const IS_STANDBY: Statement = select("pg_is_in_recovery()");
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
+export const COMMIT: Statement = ["COMMIT"];
 export const ROLLBACK: Statement = ["ROLLBACK"];
 
 /** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for a second. */
@@ -58,16 +68,20 @@ export function terminateSessions(tag: string): Statement {
   return select(count, `%${tag}`);
 }
 
+/** Builds the statements on the table of counts. */
 export class PostgresTable {
-  /** With its schema. */
+  /** With its schema, as in "tidegate.counts". It was validated, so it is safe to put into SQL. */
   readonly name: string;
   readonly schema: string;
+  readonly #unqualified: string;
   readonly #quoted: string;
 
   constructor(name: string) {
+    const dot = name.indexOf(".");
     this.name = name;
-    this.schema = name.split(".")[0]!;
-    this.#quoted = `"${name.replace(".", '"."')}"`;
+    this.schema = name.slice(0, dot);
+    this.#unqualified = name.slice(dot + 1);
+    this.#quoted = `"${this.schema}"."${this.#unqualified}"`;
   }
 
   /** Returns the SQL that creates the schema, the table and its index. */
@@ -79,16 +93,19 @@ export class PostgresTable {
   state text NOT NULL,
   expires bigint NOT NULL
 ) WITH (fillfactor = 50)`,
-      `CREATE INDEX IF NOT EXISTS "${this.name.split(".")[1]}_expires" ON ${this.#quoted} (expires)`,
+      `CREATE INDEX IF NOT EXISTS "${this.#unqualified}_expires" ON ${this.#quoted} (expires)`,
     ];
   }
 
-  /** Selects the schema and the table's persistence, each null if it is missing; two settings; role; version. */
+  /**
+   * Selects one row with the schema, the table's persistence, fsync, synchronous_commit, the role, and the server's
+   * version. The first two are null if the schema or the table is missing.
+   */
   inspect(): Statement {
     const columns = `to_regnamespace($1),
       (SELECT relpersistence FROM pg_class WHERE relnamespace = to_regnamespace($1) AND relname = $2),
       current_setting('fsync'), current_setting('synchronous_commit'), quote_ident(current_user), version()`;
-    return select(columns, ...this.name.split("."));
+    return select(columns, this.schema, this.#unqualified);
   }
 
   /** Selects the name and the state of each row, and the transaction that has locked it last, or 0. */
@@ -111,36 +128,42 @@ export class PostgresTable {
    */
   addMissing(names: readonly string[], expires: number): Statement[] {
     const insert = `INSERT INTO ${this.#quoted} (name, state, expires)
-      SELECT wanted, '', $2 FROM unnest(${list("$1")}) wanted
+      SELECT wanted, '', $2 FROM unnest(${splitLines("$1")}) wanted
       WHERE (SELECT true FROM ${this.#quoted} WHERE name = wanted) IS NULL ON CONFLICT (name) DO NOTHING`;
     return [
       BEGIN,
       select(`${SETTINGS}, ${ASYNC_COMMIT}`),
       [insert, names.toSorted().join("\n"), `${expires}`],
-      ["COMMIT"],
+      COMMIT,
     ];
   }
 
   /**
-   * Locks all rows, or none if that takes too long. One order for all nodes prevents deadlocks, even if a
-   * migration has dropped the collation. Only a block of PL/pgSQL can go on after a timeout, and it has no parameters.
+   * Waits briefly to lock all rows, and locks none if that takes too long. All nodes lock in the same order, which
+   * prevents deadlocks; the collation is named in case a migration has dropped it.
+   *
+   * A timeout would abort the transaction, unless a block of PL/pgSQL catches it. Such a block takes no parameters, so
+   * the names reach it through a setting.
    */
   waitFor(names: readonly string[], ageMs: number): Statement[] {
     const block = `DO $$ BEGIN
-      PERFORM FROM ${this.#quoted} WHERE name = ANY(${list("current_setting('tidegate.names')")})
+      PERFORM FROM ${this.#quoted} WHERE name = ANY(${splitLines("current_setting('tidegate.names')")})
         ORDER BY name COLLATE "C" FOR UPDATE;
       EXCEPTION WHEN query_canceled OR lock_not_available THEN NULL; END $$`;
     const settings = `set_config('tidegate.names', $1, true), set_config('statement_timeout', $2, true)`;
-    const waitMs = Math.min(Math.max(Math.round(WAIT_SHARE * ageMs), MIN_WAIT_MS), MAX_WAIT_MS);
+    const waitMs = Math.min(
+      Math.max(Math.round(WAIT_SHARE_OF_AGE * ageMs), MIN_WAIT_MS),
+      MAX_WAIT_MS,
+    );
     return [select(settings, names.join("\n"), `${waitMs}`), [block]];
   }
 
-  /** An upsert finds its rows by the index, whatever the statistics of the table are. */
+  /** The rows exist, but unlike an UPDATE, an upsert finds them by the index whatever the table's statistics are. */
   write(rows: readonly RowChange[]): Statement {
     const values =
       rows.length === 1
         ? "VALUES ($1, $2, $3)"
-        : `SELECT * FROM unnest(${list("$1")}, ${list("$2")}, ${list("$3")}::bigint[])`;
+        : `SELECT * FROM unnest(${splitLines("$1")}, ${splitLines("$2")}, ${splitLines("$3")}::bigint[])`;
     const sql = `INSERT INTO ${this.#quoted} (name, state, expires) ${values}
       ON CONFLICT (name) DO UPDATE SET state = excluded.state, expires = excluded.expires`;
     const column = (field: keyof RowChange) => rows.map((row) => row[field]).join("\n");
@@ -151,6 +174,7 @@ export class PostgresTable {
     return [`DELETE FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
   }
 
+  /** Deletes up to `max` rows that have expired at `now`, which is in microseconds. */
   sweep(max: number, now: number): Statement {
     const sql = `DELETE FROM ${this.#quoted} WHERE name = ANY(ARRAY(SELECT name FROM ${this.#quoted}
       WHERE expires < $1 ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED))`;
@@ -163,11 +187,12 @@ function select(expressions: string, ...parameters: string[]): Statement {
   return [`SELECT ${expressions} ${ON_PRIMARY}`, ...parameters];
 }
 
-/** Names and states are printable ASCII, so a list of them can be one string of lines. */
-function list(lines: string): string {
+/** Returns SQL that splits a parameter into an array. Names and states have no line breaks, so each is one line. */
+function splitLines(lines: string): string {
   return `string_to_array(${lines}, E'\\n')`;
 }
 
+/** Returns the condition that a row has one of the names in the first parameter. */
 function isOneOf(names: readonly string[]): string {
-  return names.length === 1 ? "name = $1" : `name = ANY(${list("$1")})`;
+  return names.length === 1 ? "name = $1" : `name = ANY(${splitLines("$1")})`;
 }

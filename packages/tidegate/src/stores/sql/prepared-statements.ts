@@ -1,43 +1,56 @@
-// PostgreSQL parses and plans a named statement only once for each session. See `npm run bench -- databases`.
+// Sends the store's SQL as named statements, which PostgreSQL parses and plans only once for each session. Not every
+// connection pooler supports them, so after the first sign of trouble all statements are sent without a name.
+// `npm run bench -- databases` measures the store's speed.
 
 import { createHash } from "node:crypto";
 import type { Connection } from "pg";
 
-/** A pooler has lost a statement, or has kept it after a Close; or a migration has changed the type of its result. */
-const UNUSABLE = ["26000", "42P05", "0A000"];
+/** The error codes that show that named statements do not work. */
+const UNUSABLE_CODES = [
+  "26000", // A pooler has lost a statement.
+  "42P05", // A pooler has kept a statement that we had closed.
+  "0A000", // A migration has changed the type of a statement's result.
+];
+
+const UNNAMED = "";
 
 export class PreparedStatements {
-  /** By SQL, for the statements that were sent on this connection. */
-  readonly #names = new Map<string, string>();
+  /** The statements that were prepared on `#connection`. */
+  readonly #namesBySql = new Map<string, string>();
   #connection: Connection | undefined;
   #usesNames = true;
 
-  /** Sends the SQL unless the server has it. Returns the name to bind. */
-  prepare(connection: Connection, text: string): string {
-    // A COMMIT has the tag of its store, so a pooler's sessions would collect one from each process.
-    if (!this.#usesNames || text.startsWith("COMMIT")) {
-      connection.parse({ name: "", text, types: [] }, true);
-      return "";
+  /** Sends the SQL unless the server has it already. Returns the name to bind. */
+  prepare(connection: Connection, sql: string): string {
+    // A COMMIT has the tag of its store, so a pooler's sessions would collect one statement from each process.
+    if (!this.#usesNames || sql.startsWith("COMMIT")) {
+      connection.parse({ name: UNNAMED, text: sql, types: [] }, true);
+      return UNNAMED;
     }
-    if (connection !== this.#connection) this.#names.clear();
-    this.#connection = connection;
-    let name = this.#names.get(text);
-    if (name !== undefined) return name;
-    // All processes choose the same name, so the session may have it already.
-    name = `tidegate_${createHash("sha256").update(text).digest("hex").slice(0, 32)}`;
+
+    if (connection !== this.#connection) {
+      this.#namesBySql.clear();
+      this.#connection = connection;
+    }
+    const known = this.#namesBySql.get(sql);
+    if (known !== undefined) return known;
+
+    // All processes choose the same name, so a pooler's session may have it already. Closing a missing one is no error.
+    const name = `tidegate_${createHash("sha256").update(sql).digest("hex").slice(0, 32)}`;
     connection.close({ type: "S", name }, true);
-    connection.parse({ name, text, types: [] }, true);
-    this.#names.set(text, name);
+    connection.parse({ name, text: sql, types: [] }, true);
+    this.#namesBySql.set(sql, name);
     return name;
   }
 
   /**
-   * Call it after each error, because the server has skipped the rest of that round trip. Returns true if a named
-   * statement was the cause. All later statements are unnamed then.
+   * Call it after each error: the server has skipped the rest of that round trip, so it may lack statements that we
+   * sent. Returns true if a named statement was the cause. All later statements are unnamed then.
    */
   recover(code = ""): boolean {
-    this.#names.clear();
-    if (!this.#usesNames || !UNUSABLE.includes(code)) return false;
+    this.#namesBySql.clear();
+    if (!this.#usesNames || !UNUSABLE_CODES.includes(code)) return false;
+
     this.#usesNames = false;
     return true;
   }

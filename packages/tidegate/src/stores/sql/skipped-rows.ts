@@ -1,48 +1,59 @@
-// Runs a batch although another transaction holds some of its rows, so that a busy key does not hold up the others.
+// Runs a batch of calls although another transaction has locked some of its rows, so that a busy key does not hold up
+// the others.
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { Outcome } from "../../ports/store.ts";
-import {
-  RowBatch,
-  type RowCall,
-  type RowChange,
-  type RowResult,
-  writtenBy,
-} from "../rows/row-batch.ts";
+import { RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
+import { type RowCall, type RowResult, rowsToLock } from "../rows/row-calls.ts";
 
-/**
- * Like RowBatch.run(). A call that needs a skipped row gets no result, and must be tried again. The exception is a
- * denial that writes nothing: it needs no lock, so a flood on a limited key does not queue up for one.
- */
+/** The result of each call of a batch; undefined if the call needs a skipped row, and must be tried again. */
+export type BatchResults = readonly (RowResult | undefined)[];
+
+/** Like RowBatch.run(), but changes none of the skipped rows. */
 export function runWithout(
   skipped: ReadonlySet<string>,
   { calls }: RowBatch,
-  stored: ReadonlyMap<string, string>,
+  stored: StoredRows,
   now: number,
-): { results: (RowResult | undefined)[]; changes: RowChange[] } {
+): { results: BatchResults; changes: RowChange[] } {
   const results = new Map<RowCall, RowResult>();
-  const ready = new RowBatch();
-  const checks = new RowBatch();
+  const unhindered = new RowBatch();
+  const blockedChecks = new RowBatch();
+
   for (const call of calls) {
-    if (!writtenBy(call).some((name) => skipped.has(name))) ready.add(call);
-    else if (call.kind === "decide" || call.kind === "take") checks.add(call);
-    // Another node is writing, so the database works.
-    else if (call.kind === "ping") results.set(call, { value: undefined });
+    const isBlocked = rowsToLock(call).some((name) => skipped.has(name));
+    if (!isBlocked) {
+      unhindered.add(call);
+    } else if (call.kind === "decide" || call.kind === "take") {
+      blockedChecks.add(call);
+    } else if (call.kind === "ping") {
+      // Another node is writing the row of pings, which shows that the database works.
+      results.set(call, { value: undefined });
+    }
   }
-  const dryRun = checks.run(stored, now);
+
+  // A denial that writes nothing needs no lock, so a flood on a limited key does not have to queue for one. A dry run
+  // on the last committed rows finds these denials.
+  const dryRun = blockedChecks.run(stored, now);
   const wouldChange = new Set(dryRun.changes.map(({ name }) => name));
-  for (const [index, call] of checks.calls.entries()) {
+  for (const [index, call] of blockedChecks.calls.entries()) {
     const result = dryRun.results[index]!;
-    if (isDenial(result) && !writtenBy(call).some((name) => wouldChange.has(name)))
+    if (isDenial(result) && !rowsToLock(call).some((name) => wouldChange.has(name))) {
       results.set(call, result);
+    }
   }
-  const done = ready.run(stored, now);
-  for (const [index, call] of ready.calls.entries()) results.set(call, done.results[index]!);
-  return { results: calls.map((call) => results.get(call)), changes: done.changes };
+
+  const run = unhindered.run(stored, now);
+  for (const [index, call] of unhindered.calls.entries()) {
+    results.set(call, run.results[index]!);
+  }
+  return { results: calls.map((call) => results.get(call)), changes: run.changes };
 }
 
 function isDenial(result: RowResult): boolean {
   if ("error" in result) return false;
+
   const answer = result.value as Decision | Outcome;
-  return !("decision" in answer ? answer.decision : answer).allowed;
+  const decision = "decision" in answer ? answer.decision : answer;
+  return !decision.allowed;
 }

@@ -1,5 +1,5 @@
-// Transactions in SQLite. It has one writer at a time. Its own timeout would block the event loop, so a timer waits
-// while the file is busy.
+// Runs the store's transactions in SQLite. It has one writer at a time, whose lock covers the whole file. SQLite's own
+// wait for that lock would block the event loop, so we try again on a timer instead.
 
 import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
@@ -17,22 +17,26 @@ import {
 import type { RowDatabase, RowTransaction } from "./row-database.ts";
 import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 
-/** The write-ahead log begins anew at this size. Every 16th transaction that writes reads the size. */
-const LOG_BYTES = 4_000_000;
-const WRITES_PER_READING = 16;
+type Statements = ReturnType<typeof prepareStatements>;
+
+/** The write-ahead log is restarted at this size. */
+const MAX_LOG_BYTES = 4_000_000;
+const WRITES_PER_LOG_CHECK = 16;
 
 /** With NORMAL, a commit outlasts a crash of the process. A loss of power may undo the last ones. */
 const SET_UP = `
   PRAGMA journal_mode = WAL;
   PRAGMA synchronous = NORMAL;
   PRAGMA wal_autocheckpoint = 0;
-  PRAGMA journal_size_limit = ${LOG_BYTES};
+  PRAGMA journal_size_limit = ${MAX_LOG_BYTES};
   ${SQLITE_TABLE}`;
 
+const RETRY_MS = 1;
 /** Shortest time between two checks for deleted files. A new process needs longer to create them again. */
-const INSPECT_US = 1_000;
+const FILE_CHECK_INTERVAL_US = 1_000;
 
-const REMEDIES: readonly (readonly [RegExp, string])[] = [
+/** Each pattern is tested against the message of an error. */
+const REMEDIES: readonly (readonly [pattern: RegExp, remedy: string])[] = [
   [/^ENOSPC|disk is full|disk I\/O/, "check that the disk is local and has free space"],
   [/not a database|malformed/, `delete ${COUNTS_FILE}* in the directory, which resets all counts`],
   [
@@ -44,12 +48,13 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 export class SqliteDatabase implements RowDatabase {
   readonly name = "SQLite";
   readonly timeoutMs = 250;
+  /** Undefined for a database in memory. */
   readonly #files: SqliteFiles | undefined;
   readonly #clock: Clock;
   #database: DatabaseSync | undefined;
-  #statements: ReturnType<typeof prepare> | undefined;
+  #statements: Statements | undefined;
   #writes = 0;
-  #inspectedAt = 0;
+  #filesCheckedAt = 0;
 
   /** @param directory is created on first use. Tests pass ":memory:". */
   constructor(directory: string, clock: Clock) {
@@ -57,77 +62,9 @@ export class SqliteDatabase implements RowDatabase {
     this.#clock = clock;
   }
 
-  /**
-   * Returns a promise only if the file is busy. If other processes commit meanwhile, that is overload, and all rows are
-   * skipped. If none does, the holder of the lock is stuck, and the wait ends as an outage.
-   * @param version of the file when it was last found busy.
-   */
-  transact(transaction: RowTransaction, version?: unknown): Promise<void> | undefined {
-    try {
-      if (transaction.isOver) return undefined;
-      const database = this.#connect();
-      this.#statements ??= prepare(database);
-      const sql = this.#statements;
-      const { locked } = transaction;
-      if (locked.length > 0 && tryToLock(sql)) return this.#run(transaction);
-      if (locked.length > 0) {
-        const latest = sql.version.get()!.data_version;
-        if (latest === (version ?? latest)) return this.#retry(transaction, latest);
-      }
-      sql.beginReading.run();
-      return this.#run(transaction, new Set(locked));
-    } catch (error) {
-      if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (!isBusy(error)) {
-        // A new connection creates a dropped table, and can write to a file that was read-only.
-        if (this.#files !== undefined) this.close();
-        throw withRemedy(error);
-      }
-      return this.#retry(transaction, version);
-    }
-  }
-
-  async #retry(transaction: RowTransaction, version: unknown): Promise<void> {
-    await new Promise<void>((resolve) => systemTimer.after(1, resolve));
-    await this.transact(transaction, version);
-  }
-
-  /** Completes a transaction that has begun. */
-  #run({ names, work }: RowTransaction, skipped?: ReadonlySet<string>): undefined {
-    const sql = this.#statements!;
-    const stored = new Map<string, string>();
-    for (const name of names) {
-      const row = sql.read.get(name);
-      if (row !== undefined) stored.set(name, row.state as string);
-    }
-    const now = this.#clock.now();
-    const { changes, sweep } = work(stored, now, skipped);
-    for (const { name, text, expires } of changes) {
-      if (text === "") sql.remove.run(name);
-      else if (!stored.has(name) || sql.update.run(text, name, expires).changes === 0)
-        sql.replace.run(name, text, expires);
-    }
-    if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
-    sql.commit.run();
-    if (changes.length > 0 && this.#writes++ % WRITES_PER_READING === 0)
-      restartLog(this.#database!);
-  }
-
-  #connect(): DatabaseSync {
-    if (this.#database !== undefined && !this.#haveFilesMoved()) return this.#database;
-    const database = this.#files?.open(SET_UP, this.#database) ?? new DatabaseSync(":memory:");
-    if (this.#files === undefined) database.exec(SET_UP);
-    this.close();
-    this.#database = database;
-    return database;
-  }
-
-  #haveFilesMoved(): boolean {
-    const now = this.#clock.now();
-    if (Math.abs(now - this.#inspectedAt) < INSPECT_US) return false;
-    if (this.#files?.haveMoved()) return true;
-    this.#inspectedAt = now;
-    return false;
+  /** Returns a promise only if the file is busy. */
+  transact(transaction: RowTransaction): Promise<void> | undefined {
+    return this.#try(transaction, undefined);
   }
 
   close(): void {
@@ -135,44 +72,108 @@ export class SqliteDatabase implements RowDatabase {
     this.#database = undefined;
     this.#statements = undefined;
   }
-}
 
-/**
- * SQLite's own checkpoints let other processes write meanwhile, and then cannot restart the log. With four busy
- * processes, it grew by 10 MB a second. This one keeps them out.
- */
-function restartLog(database: DatabaseSync): void {
-  try {
-    if (statSync(`${database.location()}-wal`).size > LOG_BYTES)
-      database.exec("PRAGMA wal_checkpoint(RESTART)");
-  } catch {
-    // The transaction is committed, so it must not fail. If the disk is full, a later one does.
+  /** @param busyVersion the file's data_version when the last try found it locked. Commits of others change it. */
+  #try(transaction: RowTransaction, busyVersion: unknown): Promise<void> | undefined {
+    if (transaction.isOver) return undefined;
+
+    try {
+      const database = this.#connect();
+      this.#statements ??= prepareStatements(database);
+      const sql = this.#statements;
+
+      const needsLock = transaction.locked.length > 0;
+      const hasLock = needsLock ? tryToLock(sql) : false;
+      if (needsLock && !hasLock) {
+        // As long as nobody commits, the holder of the lock may be stuck. Wait, at most until the time limit.
+        const version = sql.version.get()!.data_version;
+        const haveOthersCommitted = busyVersion !== undefined && version !== busyVersion;
+        if (!haveOthersCommitted) return this.#tryLater(transaction, version);
+      }
+
+      // If others commit but we get no turn, that is overload. We only read then, and report our rows as skipped.
+      if (!hasLock) sql.beginReading.run();
+      const skipped = hasLock ? undefined : new Set(transaction.locked);
+      const hasWritten = this.#runAndCommit(sql, transaction, skipped);
+      if (hasWritten) this.#countWrite(database);
+      return undefined;
+    } catch (error) {
+      if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
+      if (isBusy(error)) return this.#tryLater(transaction, busyVersion);
+
+      // A new connection creates a dropped table, and can write to a file that was read-only.
+      if (this.#files !== undefined) this.close();
+      throw withRemedy(error);
+    }
+  }
+
+  async #tryLater(transaction: RowTransaction, busyVersion: unknown): Promise<void> {
+    await new Promise<void>((resolve) => systemTimer.after(RETRY_MS, resolve));
+    await this.#try(transaction, busyVersion);
+  }
+
+  /** Completes a transaction that has begun. Returns whether it has changed any row. */
+  #runAndCommit(
+    sql: Statements,
+    { names, work }: RowTransaction,
+    skipped: ReadonlySet<string> | undefined,
+  ): boolean {
+    const stored = new Map<string, string>();
+    for (const name of names) {
+      const row = sql.read.get(name);
+      if (row !== undefined) stored.set(name, row.state as string);
+    }
+
+    const now = this.#clock.now();
+    const { changes, sweep } = work(stored, now, skipped);
+
+    for (const { name, text, expires } of changes) {
+      if (text === "") {
+        sql.remove.run(name);
+        continue;
+      }
+      const updatedRows = stored.has(name) ? sql.update.run(text, name, expires).changes : 0;
+      if (updatedRows === 0) sql.replace.run(name, text, expires);
+    }
+    if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
+
+    sql.commit.run();
+    return changes.length > 0;
+  }
+
+  #countWrite(database: DatabaseSync): void {
+    if (this.#writes % WRITES_PER_LOG_CHECK === 0) restartLongLog(database);
+    this.#writes += 1;
+  }
+
+  /** Returns the open connection, or a new one if there is none or its files were deleted or replaced. */
+  #connect(): DatabaseSync {
+    if (this.#database !== undefined && this.#checkFiles() === "in place") return this.#database;
+
+    // The old connection closes last, because its counts are copied if their file is gone.
+    const database = this.#files?.open(SET_UP, this.#database) ?? openInMemory();
+    this.close();
+    this.#database = database;
+    return database;
+  }
+
+  #checkFiles(): "in place" | "moved" {
+    const now = this.#clock.now();
+    if (Math.abs(now - this.#filesCheckedAt) < FILE_CHECK_INTERVAL_US) return "in place";
+    if (this.#files?.haveMoved()) return "moved";
+
+    this.#filesCheckedAt = now;
+    return "in place";
   }
 }
 
-/** Begins a transaction that writes. Returns false if the file is busy. */
-function tryToLock({ beginWriting }: ReturnType<typeof prepare>): boolean {
-  try {
-    beginWriting.run();
-    return true;
-  } catch (error) {
-    if (isBusy(error)) return false;
-    throw error;
-  }
+function openInMemory(): DatabaseSync {
+  const database = new DatabaseSync(":memory:");
+  database.exec(SET_UP);
+  return database;
 }
 
-/** By SQLite's message for SQLITE_BUSY, because in Deno the errors of exec() have no `errcode`. */
-function isBusy(error: unknown): boolean {
-  return messageOf(error).includes("database is locked");
-}
-
-function withRemedy(cause: unknown): unknown {
-  const reason = messageOf(cause);
-  const remedy = REMEDIES.find(([pattern]) => pattern.test(reason))?.[1];
-  return remedy === undefined ? cause : new Error(`${reason}; ${remedy}`, { cause });
-}
-
-function prepare(database: DatabaseSync) {
+function prepareStatements(database: DatabaseSync) {
   return {
     beginWriting: database.prepare("BEGIN IMMEDIATE"),
     beginReading: database.prepare("BEGIN"),
@@ -184,4 +185,41 @@ function prepare(database: DatabaseSync) {
     remove: database.prepare(REMOVE_ROW),
     sweep: database.prepare(SWEEP_ROWS),
   };
+}
+
+/** Begins a transaction that writes. Returns false if the file is busy. */
+function tryToLock({ beginWriting }: Statements): boolean {
+  try {
+    beginWriting.run();
+    return true;
+  } catch (error) {
+    if (isBusy(error)) return false;
+    throw error;
+  }
+}
+
+/**
+ * SQLite's automatic checkpoints let other processes write meanwhile, and then cannot restart the log. With four busy
+ * processes, it grew by 10 MB a second. A RESTART checkpoint keeps other writers out.
+ */
+function restartLongLog(database: DatabaseSync): void {
+  try {
+    const logBytes = statSync(`${database.location()}-wal`).size;
+    if (logBytes > MAX_LOG_BYTES) database.exec("PRAGMA wal_checkpoint(RESTART)");
+  } catch {
+    // The transaction is committed, so it must not fail. If the disk is full, a later one does.
+  }
+}
+
+/** Recognises SQLITE_BUSY by its message, because in Deno the errors of exec() have no `errcode`. */
+function isBusy(error: unknown): boolean {
+  return messageOf(error).includes("database is locked");
+}
+
+function withRemedy(cause: unknown): unknown {
+  const reason = messageOf(cause);
+  for (const [pattern, remedy] of REMEDIES) {
+    if (pattern.test(reason)) return new Error(`${reason}; ${remedy}`, { cause });
+  }
+  return cause;
 }

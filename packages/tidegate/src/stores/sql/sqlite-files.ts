@@ -1,55 +1,65 @@
-// The files of the SQLite store. Their names are fixed, so the store never opens a database of the application: two
-// copies of SQLite in one process release each other's file locks, and committed writes are lost.
+// Opens the files of the SQLite store: the database, its write-ahead log, and the index of that log.
+//
+// Someone may delete or replace these files while processes use them. A connection does not notice that. It would go on
+// counting in the deleted files, apart from every process that starts later. So we watch the inodes, and open the files
+// again if one has changed.
 
 import { existsSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 
+/**
+ * The name is fixed, so that the store never opens a database of the application. Two copies of SQLite in one process
+ * release each other's file locks, and committed writes are lost.
+ */
 export const COUNTS_FILE = "tidegate-counts.db";
 
-const statOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false });
-
-/** A connection keeps using deleted files. This class notices that, and opens the files that new processes find. */
 export class SqliteFiles {
   readonly #directory: string;
-  /** The database, its write-ahead log, and the index of the log. */
-  readonly #paths: readonly [string, string, string];
-  /** Of these paths, when they were last opened. */
-  #inodes: (bigint | undefined)[] = [];
+  readonly #file: string;
+  readonly #log: string;
+  readonly #logIndex: string;
+  /** By path, as of the last open(). */
+  #inodes = new Map<string, bigint | undefined>();
 
   constructor(directory: string) {
-    const file = join(directory, COUNTS_FILE);
     this.#directory = directory;
-    this.#paths = [file, `${file}-wal`, `${file}-shm`];
+    this.#file = join(directory, COUNTS_FILE);
+    this.#log = `${this.#file}-wal`;
+    this.#logIndex = `${this.#file}-shm`;
   }
 
-  /** Whether a file was deleted or replaced since `open`. */
+  /** Whether a file was deleted or replaced since open(). */
   haveMoved(): boolean {
-    return this.#unmoved().length < this.#paths.length;
+    return this.#paths.some((path) => !this.#isUnchanged(path));
   }
 
   /**
-   * Opens the database, and runs `setUp`. Processes take turns, or one could delete the new log of another. The lock is
-   * a second database, because a crash releases that. It also records the file to which the log belongs.
+   * Opens the database, and runs the SQL of `setUp`.
    * @param old the connection whose files have moved. Close it afterwards: SQLite deletes no log for a moved database.
    */
   open(setUp: string, old: DatabaseSync | undefined): DatabaseSync {
-    const [file, log, index] = this.#paths;
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-    const lock = new DatabaseSync(`${file}-lock`);
+
+    // Processes must take turns here, or one could delete the new log of another. The lock is a second database,
+    // because a crash releases that. Its one row records which database and log were last opened together.
+    const lock = new DatabaseSync(`${this.#file}-lock`);
     let database: DatabaseSync | undefined;
     try {
       lock.exec("BEGIN EXCLUSIVE; CREATE TABLE IF NOT EXISTS opened (file TEXT, log TEXT)");
-      if (old !== undefined) remove(this.#unmoved());
-      const last = lock.prepare("DELETE FROM opened RETURNING *").get();
-      // SQLite would apply the log of the previous file to this one.
-      const isReplaced = last?.file !== `${statOf(file)?.ino}` && last?.log === identityOf(log);
-      if (isReplaced || !existsSync(file)) remove([log, index]);
-      if (!existsSync(file)) create(file, old);
-      database = new DatabaseSync(file);
+
+      // The remaining files of the old connection are of no use without the others.
+      if (old !== undefined) removeFiles(this.#paths.filter((path) => this.#isUnchanged(path)));
+      const lastOpened = lock.prepare("DELETE FROM opened RETURNING *").get();
+      this.#removeOrphanedLog(lastOpened);
+      if (!existsSync(this.#file)) createDatabase(this.#file, old);
+
+      database = new DatabaseSync(this.#file);
       database.exec(setUp);
-      const inodes = this.#paths.map((path) => statOf(path)?.ino);
-      lock.prepare("INSERT INTO opened VALUES (?, ?)").run(`${inodes[0]}`, identityOf(log));
+
+      const inodes = new Map(this.#paths.map((path) => [path, inodeOf(path)]));
+      const recordOpened = lock.prepare("INSERT INTO opened VALUES (?, ?)");
+      recordOpened.run(`${inodes.get(this.#file)}`, identityOf(this.#log));
       lock.exec("COMMIT");
       this.#inodes = inodes;
       return database;
@@ -61,25 +71,46 @@ export class SqliteFiles {
     }
   }
 
-  #unmoved(): string[] {
-    return this.#paths.filter((path, at) => statOf(path)?.ino === this.#inodes[at]);
+  /** If only the database was deleted or replaced, SQLite would apply the log of the previous one to the new one. */
+  #removeOrphanedLog(lastOpened: Record<string, unknown> | undefined): void {
+    const isOtherDatabase = lastOpened?.file !== `${inodeOf(this.#file)}`;
+    const hasOldLog = isOtherDatabase && lastOpened?.log === identityOf(this.#log);
+    if (hasOldLog || !existsSync(this.#file)) removeFiles([this.#log, this.#logIndex]);
+  }
+
+  get #paths(): string[] {
+    return [this.#file, this.#log, this.#logIndex];
+  }
+
+  #isUnchanged(path: string): boolean {
+    return inodeOf(path) === this.#inodes.get(path);
   }
 }
 
-/** The inode alone may be reused, as by a backup that is restored with its log. */
+/** Creates a database that other users cannot read, with the counts of `old`. It appears only once it is complete. */
+function createDatabase(file: string, old: DatabaseSync | undefined): void {
+  const draft = `${file}-new`;
+  writeFileSync(draft, "", { mode: 0o600 });
+  old?.prepare("VACUUM INTO ?").run(draft);
+  renameSync(draft, file);
+}
+
+function removeFiles(paths: readonly string[]): void {
+  for (const path of paths) {
+    rmSync(path, { force: true });
+  }
+}
+
+function inodeOf(path: string): bigint | undefined {
+  return statOf(path)?.ino;
+}
+
+/** Adds the time of creation, because an inode alone may be reused, as by a backup that is restored with its log. */
 function identityOf(path: string): string {
   const stat = statOf(path);
   return `${stat?.ino} ${stat?.birthtimeNs}`;
 }
 
-function remove(paths: readonly string[]): void {
-  for (const path of paths) rmSync(path, { force: true });
-}
-
-/** Creates a database that other users cannot read, with the counts of `old`. */
-function create(file: string, old: DatabaseSync | undefined): void {
-  const draft = `${file}-new`;
-  writeFileSync(draft, "", { mode: 0o600 });
-  old?.prepare("VACUUM INTO ?").run(draft);
-  renameSync(draft, file);
+function statOf(path: string) {
+  return statSync(path, { bigint: true, throwIfNoEntry: false });
 }

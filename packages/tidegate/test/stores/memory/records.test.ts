@@ -5,17 +5,17 @@ import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { Records, type Remembered, recordName } from "../../../src/stores/memory/records.ts";
+import { Records, recordName, type StoredRecord } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 
-interface Value extends Remembered<Value> {}
+interface Value extends StoredRecord<Value> {}
 
 function value(name: string, expiresAt: number, bytes = 1): Value {
   return { name, expiresAt, bytes, before: undefined, after: undefined };
 }
 
 test("expired records are not found, and later records sweep them", () => {
-  const records = new Records<Value>(1_000, true);
+  const records = new Records<Value>({ maxBytes: 1_000, sweeps: true });
   for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 10), 0);
   assert.equal(records.find("old5", 9)?.expiresAt, 10);
   assert.equal(records.find("old5", 10), undefined);
@@ -25,7 +25,7 @@ test("expired records are not found, and later records sweep them", () => {
 });
 
 test("the oldest records are dropped if there is no room, even before they expire", () => {
-  const records = new Records<Value>(10, true);
+  const records = new Records<Value>({ maxBytes: 10, sweeps: true });
   for (let index = 0; index < 25; index += 1) records.set(value(`r${index}`, 1_000), 0);
   assert.equal(records.size, 10);
   assert.equal(records.find("r14", 0), undefined);
@@ -37,7 +37,7 @@ test("the oldest records are dropped if there is no room, even before they expir
 });
 
 test("a larger record takes the room of several", () => {
-  const records = new Records<Value>(100, true);
+  const records = new Records<Value>({ maxBytes: 100, sweeps: true });
   for (let index = 0; index < 100; index += 1) records.set(value(`r${index}`, 1_000), 0);
   records.set(value("heavy", 1_000, 64), 0);
   assert.equal(records.size, 37);
@@ -56,7 +56,7 @@ test("keeps the same records as a simple list, for random histories", async () =
   let dropped = 0;
   await fc.assert(
     fc.property(steps, (history) => {
-      const records = new Records<Value>(8, true);
+      const records = new Records<Value>({ maxBytes: 8, sweeps: true });
       let list: { name: string; ends: number; bytes: number }[] = [];
       for (const [now, [key, lasts, bytes]] of history.entries()) {
         const name = `r${key}`;
@@ -82,7 +82,7 @@ test("keeps the same records as a simple list, for random histories", async () =
 
 for (const staying of [["cold"], []]) {
   test(`replacing a record again and again keeps only the last one, beside ${staying.length}`, () => {
-    const records = new Records<Value>(1_000, true);
+    const records = new Records<Value>({ maxBytes: 1_000, sweeps: true });
     const setAgain = (times: number) => {
       for (let index = 0; index < times; index += 1) records.set(value("hot", 1_000), 0);
     };
@@ -96,7 +96,7 @@ for (const staying of [["cold"], []]) {
 }
 
 test("comparing stores does not sweep them", () => {
-  const records = new Records<Value>(1_000, false);
+  const records = new Records<Value>({ maxBytes: 1_000, sweeps: false });
   for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 1), 0);
   for (let index = 0; index < 100; index += 1) records.set(value(`new${index}`, 9), 5);
   assert.equal(records.size, 200);

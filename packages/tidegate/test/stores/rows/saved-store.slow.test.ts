@@ -282,9 +282,9 @@ test("changes that nobody saves have a bound, and then need a snapshot", () => {
 test("a page of this version stays readable, and one of another version is rejected", () => {
   const { restarting, take } = open({ clock: manualClock() });
   const rows =
-    '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw=="]';
-  const page = `["fixed-window fw,3600000000 2"],[${rows}]]`;
-  restarting.saved.reader().read(`[2,${page}`);
+    '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw==",[1]]';
+  const page = `["fixed-window fw,3600000000 2"],[${rows}],0]`;
+  restarting.saved.reader().read(`[3,${page}`);
   assert.deepEqual([take("a").remaining, take("b").remaining], [0, 0]);
-  assert.throws(() => restarting.saved.reader().read(`[1,${page}`), /its format is 1, not 2/);
+  assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 3/);
 });

@@ -1,0 +1,42 @@
+// Chooses the key that a full memory store evicts. An evicted key starts again with its whole limit, so a key that is
+// being limited must stay, and the best victim is the one that would soon have expired anyway. To search all keys would
+// take too long, so we compare a random sample.
+
+import type { Random } from "../../ports/random.ts";
+import { FIRST_SLOT, type KeyTable } from "./key-table.ts";
+
+/** The best of 16 keys is in the best 6 % on average. */
+const SAMPLED_KEYS = 16;
+/** A draw may hit a free slot, and most slots are free after large keys have replaced small ones. */
+const MAX_DRAWS_PER_KEY = 16;
+
+/**
+ * Returns the slot of the key to evict, or undefined if no key in the sample may go.
+ * @param isKept whether the running command uses a slot.
+ */
+export function chooseVictim(
+  table: KeyTable,
+  random: Random,
+  now: number,
+  isKept: (slot: number) => boolean,
+): number | undefined {
+  const slots = table.keys.length - FIRST_SLOT;
+  const drawsPerKey = Math.min(table.keys.length / (table.size + 1), MAX_DRAWS_PER_KEY);
+
+  let victim: number | undefined;
+  let victimExpiresInUs = Number.POSITIVE_INFINITY;
+  for (let draw = 0; draw < SAMPLED_KEYS * drawsPerKey; draw += 1) {
+    const slot = FIRST_SLOT + Math.floor(random.next() * slots);
+    if (table.keys[slot] === undefined) continue;
+
+    // The expiry comes first, because to read the keys of all samples would take a third of the time of a new key.
+    const expiresInUs = table.resetAfter(slot, now);
+    if (expiresInUs >= victimExpiresInUs || table.isShared(slot) || isKept(slot)) continue;
+
+    if (expiresInUs === 0 || !table.isLimited(slot, now)) {
+      victim = slot;
+      victimExpiresInUs = expiresInUs;
+    }
+  }
+  return victim;
+}

@@ -1,0 +1,106 @@
+// Finds, releases and extends permits in memory. A permit is a request's share of a concurrency limit, under an id.
+//
+// A permit is normally part of its key's state. But if the store was full when it was taken, it is in the count that
+// the key shares with other keys. So each search tries both locations.
+
+import { sameRules } from "../../algorithms/changed-limits.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { extendPermit, findPermit, releasePermit } from "../../algorithms/state/key-state.ts";
+import { metadataOf } from "../../algorithms/state/metadata.ts";
+import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
+import type { State } from "../../algorithms/state/state.ts";
+import type { Outcome, Part } from "../../ports/store.ts";
+import { type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { advanceState } from "./memory-keys.ts";
+
+/** Does something with a permit in a key's state. Returns false or undefined if the permit is not there. */
+type PermitAction<Result> = (
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  name: string,
+) => Result;
+
+export class KeyPermits {
+  readonly #space: KeySpace;
+
+  constructor(space: KeySpace) {
+    this.#space = space;
+  }
+
+  find(part: Part, id: string, now: number): PermitHeld | undefined {
+    return part.policy.hasPermits ? this.#apply(findPermit, part, id, now) : undefined;
+  }
+
+  /** Of the permits that the parts hold under an id, returns the one that ends first. */
+  findFirstToEnd(parts: readonly Part[], id: string | undefined, now: number): Outcome["held"] {
+    if (id === undefined) return undefined;
+
+    let first: Outcome["held"];
+    for (const part of parts) {
+      const permit = this.find(part, id, now);
+      if (permit === undefined) continue;
+
+      const leftUs = permit.expiresAt - now;
+      if (first === undefined || leftUs < first.leftUs) {
+        first = { units: permit.units, leftUs };
+      }
+    }
+    return first;
+  }
+
+  /** Returns whether the key held the permit. */
+  release(part: Part, id: string, now: number): boolean {
+    if (!this.#mayHold(part, id, now)) return false;
+    return this.#apply(releasePermit, part, id, now) === true;
+  }
+
+  /** Restarts the ttl of a permit. Returns whether the key held it. */
+  extend(part: Part, id: string, now: number): boolean {
+    if (!this.#mayHold(part, id, now)) return false;
+    return this.#apply(extendPermit, part, id, now) === true;
+  }
+
+  /** Applies an action at the key's own location, or else at its shared one. It converts both to the part's limits. */
+  #apply<Result>(
+    action: PermitAction<Result>,
+    { policy, key }: Part,
+    id: string,
+    now: number,
+  ): Result | undefined {
+    const applyAt = (location: KeyLocation | undefined) => {
+      if (location === undefined) return undefined;
+      const state = stateAt(location, now);
+      advanceState(policy, state);
+      return action(policy.limits, state, permitName(location, key, id));
+    };
+
+    const ownResult = applyAt(this.#space.find(policy, key, now));
+    if (ownResult) return ownResult;
+    return applyAt(this.#space.findShared(policy, key, now));
+  }
+
+  /** Looks for a permit without a change to the key, because a call with an unknown id must not convert its state. */
+  #mayHold(part: Part, id: string, now: number): boolean {
+    const state = this.#readState(part, now);
+    if (state !== undefined && containsPermit(state, id, now)) return true;
+    return part.policy.hasPermits && this.#space.hasShared(part.policy, part.key);
+  }
+
+  /** If the key has other limits, returns a converted copy: only a permit that outlasts the conversion counts. */
+  #readState({ policy, key }: Part, now: number): State | undefined {
+    const location = this.#space.findAnywhere(policy, key);
+    if (location === undefined) return undefined;
+
+    const hasSameLimits = sameRules(location.table.limitsOf(location.slot), policy.limits);
+    return hasSameLimits ? stateAt(location, now) : this.#space.read(policy, key, now);
+  }
+}
+
+/** Also searches the counts of limits that are no longer in force. */
+function containsPermit(keyState: State, id: string, now: number): boolean {
+  const hasPermit = (entries: unknown) =>
+    entries instanceof Permits && (entries.find(id)?.expiresAt ?? 0) > now;
+
+  if (keyState.entries?.some(hasPermit)) return true;
+  return metadataOf(keyState).inactive.some(({ entries }) => hasPermit(entries?.[0]));
+}

@@ -1,0 +1,165 @@
+// Settles and extends reservations in memory. Lua twin: redis/lua/reservations.lua; change both together.
+//
+// A reservation is a take of an estimated cost, whose answer is recorded under an id. Until it is settled, its units
+// count as held, and it may have permits of concurrency limits. For example, a call reserves 1,000 tokens and is
+// settled with 400: the hold ends, and 600 tokens go back to the key.
+
+import { carryReceipt } from "../../algorithms/changed-limits.ts";
+import type { Receipt } from "../../algorithms/state/key-state.ts";
+import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
+import type { HeldCommand, Part } from "../../ports/store.ts";
+import { needsRecords } from "../request-identity.ts";
+import type { KeyPermits } from "./key-permits.ts";
+import { hasTokenBucket, type MemoryKeys } from "./memory-keys.ts";
+import { nameOfRecord, type RecordedAnswer, type RecordedPart } from "./recorded-answers.ts";
+import type { Records } from "./records.ts";
+
+interface Reservation {
+  readonly record: RecordedAnswer;
+  readonly parts: readonly ReservedPart[];
+}
+
+/** A part that took units, and that the present command names too. */
+interface ReservedPart {
+  /** The part as it was reserved. Its cost is the estimate. */
+  readonly taken: RecordedPart;
+  readonly receipt: Receipt;
+  /** The same part in the present command. Its limits may have changed since. */
+  readonly part: Part;
+}
+
+export class MemoryReservations {
+  readonly #keys: MemoryKeys;
+  readonly #permits: KeyPermits;
+  readonly #records: Records<RecordedAnswer>;
+
+  constructor(keys: MemoryKeys, permits: KeyPermits, records: Records<RecordedAnswer>) {
+    this.#keys = keys;
+    this.#permits = permits;
+    this.#records = records;
+  }
+
+  /** Replaces the estimates by the true costs, and releases the permits. Returns whether it found either. */
+  settle(command: HeldCommand, now: number): boolean {
+    const reservations = this.#find(command, now);
+    for (const reservation of reservations) {
+      const { record } = reservation;
+      if (record.status === "settled") continue;
+
+      record.settle();
+      this.#changeHolds(reservation, "remove", now);
+      for (const reserved of reservation.parts) {
+        this.#correctEstimate(reserved, record.at, now);
+      }
+    }
+
+    let hadPermit = false;
+    for (const part of command.parts) {
+      const wasReleased = this.#permits.release(part, command.id, now);
+      hadPermit ||= wasReleased;
+    }
+    return reservations.length > 0 || hadPermit;
+  }
+
+  #correctEstimate({ taken, receipt, part }: ReservedPart, takenAt: number, now: number): void {
+    const excess = (part.used ?? taken.cost) - taken.cost;
+    if (excess > 0) {
+      this.#keys.chargeExcess(part, excess, now);
+    } else if (excess < 0) {
+      const hasSameLimits = taken.policy.rules === part.policy.rules;
+      const currentReceipt = hasSameLimits
+        ? receipt
+        : carryReceipt(taken.policy.limits, receipt, part.policy.limits);
+      this.#keys.give(part, { units: -excess, takenAt, receipt: currentReceipt }, now);
+    }
+  }
+
+  /** Restarts the ttl of a reservation and of its permits. Returns whether all of it was still held. */
+  extend(command: HeldCommand, now: number): boolean {
+    const withPermit = new Set<Part>();
+    for (const part of command.parts) {
+      const wasExtended = this.#permits.extend(part, command.id, now);
+      if (wasExtended) withPermit.add(part);
+    }
+
+    const reservations = this.#find(command, now);
+    if (reservations.length === 0) return holdsAllPermits(command.parts, withPermit);
+
+    const open = reservations.filter(({ record }) => record.status !== "settled");
+    for (const reservation of open) {
+      this.#restartTtl(reservation, now);
+    }
+
+    const hasLostPermit = ({ taken, part }: ReservedPart) =>
+      taken.answer.holdsPermit && part.policy.hasPermits && !withPermit.has(part);
+    const areAllOpen = open.length === reservations.length;
+    return areAllOpen && !open.some(({ parts }) => parts.some(hasLostPermit));
+  }
+
+  #restartTtl(reservation: Reservation, now: number): void {
+    const { record, parts } = reservation;
+
+    // A hold is filed under the time at which it ends, so it must move.
+    this.#changeHolds(reservation, "remove", now);
+    record.restartTtl(now);
+    this.#changeHolds(reservation, "add", now);
+    this.#records.set(record, now);
+
+    for (const { part } of parts) {
+      if (!hasTokenBucket(part.policy)) continue;
+      this.#keys.advance(part, now);
+      this.#keys.keepRefunds(part, record.ttlUs, now);
+    }
+  }
+
+  /** Adds the estimates of a reservation to the held units of its keys, or removes them. */
+  #changeHolds({ record, parts }: Reservation, action: "add" | "remove", now: number): void {
+    const { expiresAt: ends, ttlUs } = record;
+    for (const { taken, receipt, part } of parts) {
+      if (receipt.holdAt === undefined) continue;
+
+      // Redis keeps a key's counts and holds in one value, so it advances the counts here. We must do the same.
+      this.#keys.advance(part, now);
+      const held = action === "add" ? taken.cost : -taken.cost;
+      this.#keys.changeHold(part, { at: receipt.holdAt, ends, ttlUs, held }, record.at, now);
+    }
+  }
+
+  /** Returns the reservations under the command's id that took units and were not rolled back. */
+  #find(command: HeldCommand, now: number): Reservation[] {
+    const reservations: Reservation[] = [];
+    if (!needsRecords(command)) return reservations;
+
+    // A record is named after the first part of its take, and that may be any part of this command.
+    for (const first of command.parts) {
+      const record = this.#records.find(nameOfRecord(first, command.id), now);
+      if (record === undefined || record.status === "undone") continue;
+      if (reservations.some((known) => known.record === record)) continue;
+
+      const recorded = record.parts(first.key);
+      const tookUnits = recorded.some(({ answer }) => answer.receipt !== undefined);
+      if (tookUnits) reservations.push({ record, parts: matchParts(recorded, command.parts) });
+    }
+    return reservations;
+  }
+}
+
+/** Pairs the parts of a record with those of a command, by policy and key. */
+function matchParts(recorded: readonly RecordedPart[], parts: readonly Part[]): ReservedPart[] {
+  const partsByName = new Map(parts.map((part) => [nameOfPart(part), part]));
+
+  const matched: ReservedPart[] = [];
+  for (const taken of recorded) {
+    const { receipt } = taken.answer;
+    const part = partsByName.get(nameOfPart(taken));
+    if (receipt !== undefined && part !== undefined) matched.push({ taken, receipt, part });
+  }
+  return matched;
+}
+
+/** A reservation under concurrency limits alone has no record. It lasts while each part that needs a permit has one. */
+function holdsAllPermits(parts: readonly Part[], withPermit: ReadonlySet<Part>): boolean {
+  const lacksPermit = (part: Part) => part.cost > 0 && !part.policy.shadow && !withPermit.has(part);
+  const hasOnlyConcurrencyLimits = parts.every(({ policy }) => hasOnlyPermits(policy));
+  return withPermit.size > 0 && hasOnlyConcurrencyLimits && !parts.some(lacksPermit);
+}

@@ -1,0 +1,96 @@
+// The calls that a store on a database runs, and the rows that each of them needs. The names of these rows follow from
+// the call alone, so a transaction can lock them before it reads anything.
+//
+//   name        the row has                                              as
+//   k:…         a key with its ledger                                    a page of row-format.ts
+//   r:…         the recorded answer under a request id                   a page
+//   w:…         the job that has waited longest for a key                a page
+//   nodes:N     some of the registered limiters                          a list of node-rows.ts
+//   ping        the time of the last ping                                a number
+//   m:…         a mark of sql/data-mark.ts, which no call reads          a number
+
+import { partsOf } from "../../ports/parts.ts";
+import type { Command, Operation, Part } from "../../ports/store.ts";
+import { nameOfWaiter } from "../memory/oldest-waiters.ts";
+import { nameOfRecord } from "../memory/recorded-answers.ts";
+import { listRecords, type RecordLocation } from "./command-records.ts";
+import { type Announcement, NODE_ROWS, rowOfNode } from "./node-rows.ts";
+
+/** A call of a store's method, as data. "decide" is a check if it may `consume` units, and otherwise a peek. */
+export type RowCall =
+  | Command
+  | { readonly kind: "decide"; readonly part: Part; readonly consume: boolean }
+  | ({ readonly kind: "announce" } & Announcement)
+  | { readonly kind: "ping" };
+
+/** The value that the store's method returns, or the error that it throws. */
+export type RowResult = { readonly value: unknown } | { readonly error: unknown };
+
+/** A row of the database, and what it holds. A "plain" row is no page: its call writes the text itself. */
+export type CallRow =
+  | { readonly kind: "key" | "waiter"; readonly name: string; readonly part: Part }
+  | { readonly kind: "record"; readonly name: string; readonly location: RecordLocation }
+  | { readonly kind: "plain"; readonly name: string };
+
+export const PING_ROW = "ping";
+export const MARK_PREFIX = "m:";
+
+const NOT_PRINTABLE_ASCII = /[^ -~]/g;
+/** The same, or a backslash. In a name, an escape would otherwise be equal to a key that only looks like one. */
+const NOT_SAFE_IN_NAME = /[^ -[\]-~]/g;
+
+export function toRowCall(operation: Operation, { policy, key, cost }: Part): RowCall {
+  return { kind: "decide", part: { policy, key, cost }, consume: operation === "check" };
+}
+
+export function isReadOnly(call: RowCall): boolean {
+  if (call.kind === "decide") return !call.consume || call.part.cost <= 0;
+  return call.kind === "usage";
+}
+
+/** Returns the names of the rows that a call may change, and so must lock. */
+export function rowsToLock(call: RowCall): string[] {
+  return isReadOnly(call) ? [] : listRows(call).map(({ name }) => name);
+}
+
+/** Returns the rows that a call uses. An announcement also reads all other NODE_ROWS. */
+export function listRows(call: RowCall): CallRow[] {
+  if (call.kind === "ping") return [{ kind: "plain", name: PING_ROW }];
+  if (call.kind === "announce") return [{ kind: "plain", name: rowOfNode(call.limiter) }];
+  if (call.kind === "decide") return rowsOfPart(call.part);
+
+  const recordRows = listRecords(call).map((location): CallRow => {
+    const name = escapeName(`r:${nameOfRecord(location.first, location.id)}`);
+    return { kind: "record", name, location };
+  });
+  return [...partsOf(call).flatMap(rowsOfPart), ...recordRows];
+}
+
+function rowsOfPart(part: Part): CallRow[] {
+  const keyRow: CallRow = {
+    kind: "key",
+    name: escapeName(`k:${part.policy.name}:${part.key}`),
+    part,
+  };
+  const takesTurns = part.keepUs !== undefined;
+  if (!takesTurns) return [keyRow];
+  return [keyRow, { kind: "waiter", name: escapeName(`w:${nameOfWaiter(part)}`), part }];
+}
+
+/** Whether the row with this name holds a page. */
+export function isPageRow(name: string): boolean {
+  return name !== PING_ROW && !NODE_ROWS.includes(name) && !name.startsWith(MARK_PREFIX);
+}
+
+/** Returns the same JSON in printable ASCII, which fits any encoding of a database. */
+export function escapeJson(json: string): string {
+  return json.replace(NOT_PRINTABLE_ASCII, escapeCodeUnit);
+}
+
+function escapeName(name: string): string {
+  return name.replace(NOT_SAFE_IN_NAME, escapeCodeUnit);
+}
+
+function escapeCodeUnit(unit: string): string {
+  return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}

@@ -1,0 +1,135 @@
+// The rows in which a memory store's data is saved, in a file or a database. Each row replaces one key, ledger or
+// record as a whole. So the last row wins, and a row that is read twice counts nothing twice. A row names its own
+// limits, so it can be read without any policy. row-format.ts turns rows into text. See docs/design/saved-counts.md.
+
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { LedgerData } from "../memory/key-ledgers.ts";
+import type { CountName } from "../memory/key-table.ts";
+import type { WaiterData } from "../memory/oldest-waiters.ts";
+import type { RecordStatus } from "../memory/recorded-answers.ts";
+
+export type Limits = readonly CompiledLimit[];
+
+export type SavedRow =
+  KeyRow | PlainKeysRow | PieceRow | LedgerRow | RecordRow | WaiterRow | StoreRow;
+
+/** The state of one key. */
+export interface KeyRow {
+  readonly kind: "key";
+  readonly policy: string;
+  readonly key: CountName;
+  /** Undefined if the key was removed. */
+  readonly state: SavedState | undefined;
+}
+
+export interface SavedState {
+  readonly limits: Limits;
+  readonly numbers: readonly number[];
+  readonly entries: SavedEntries | undefined;
+  readonly metadata: SavedMetadata | undefined;
+}
+
+/** By limit: its log or its permits, or undefined if the limit has only numbers. */
+export type SavedEntries = readonly (EntryList | PieceRange | undefined)[];
+
+export type EntryList =
+  /** A sliding log: its `movedUs`, and then the time and the units of each entry. */
+  | { readonly kind: "log"; readonly numbers: readonly number[] }
+  | { readonly kind: "permits"; readonly permits: readonly SavedPermit[] };
+
+export interface SavedPermit {
+  readonly id: string;
+  readonly units: number;
+  readonly expiresAt: number;
+}
+
+/** Stands for a long list that was saved in the pieces with these indexes, from `from` up to but without `to`. */
+export interface PieceRange {
+  readonly kind: "pieces";
+  readonly from: number;
+  readonly to: number;
+}
+
+export interface SavedMetadata extends Omit<KeyMetadata, "inactive"> {
+  readonly inactive: readonly SavedCount[];
+}
+
+/** The count of a limit that is no longer in force. */
+export interface SavedCount {
+  readonly id: string;
+  readonly limit: CompiledLimit;
+  readonly numbers: readonly number[];
+  readonly entries: SavedEntries | undefined;
+}
+
+/** Many keys that have only numbers. This form is written and read several times as fast as a row for each. */
+export interface PlainKeysRow {
+  readonly kind: "plain keys";
+  readonly policy: string;
+  readonly limits: Limits;
+  readonly keys: readonly CountName[];
+  /** The numbers of the first key, then those of the second, and so on. */
+  readonly numbers: Float64Array;
+  /** From each key's slot to the next, beginning at 0. Only a hint: it spares the reader the search for a known key. */
+  readonly slotSteps: readonly number[];
+}
+
+/**
+ * A piece of a long log, or of many permits. Each has a page of its own, so that no page takes long to write. The page
+ * with their key follows the last piece, and they have no effect without it.
+ */
+export interface PieceRow {
+  readonly kind: "piece";
+  readonly list: EntryList;
+}
+
+/** The data of a key besides its counts, such as the units that reservations hold. */
+export interface LedgerRow {
+  readonly kind: "ledger";
+  readonly name: string;
+  /** Undefined if the ledger was removed. */
+  readonly ledger: LedgerData | undefined;
+}
+
+/** The answer that a retry with the same request id gets. */
+export interface RecordRow {
+  readonly kind: "record";
+  readonly name: string;
+  /** Undefined if the record was removed. */
+  readonly record: SavedRecord | undefined;
+}
+
+/** RecordedAnswer describes the fields. */
+export interface SavedRecord {
+  readonly status: RecordStatus;
+  readonly at: number;
+  readonly ttlUs: number;
+  readonly expiresAt: number;
+  readonly asked: string;
+  readonly parts: readonly SavedPart[];
+}
+
+export interface SavedPart {
+  readonly policy: Pick<Policy, "name" | "limits" | "identity" | "choice">;
+  readonly key: string;
+  readonly cost: number;
+  /** From writePart(). */
+  readonly answer: readonly number[];
+}
+
+/** The job that has waited longest for a key. Only databases have these rows: waiters end with their process. */
+export interface WaiterRow {
+  readonly kind: "waiter";
+  readonly waiter: WaiterData;
+}
+
+/** The numbers that belong to a whole store. */
+export interface StoreRow {
+  readonly kind: "store";
+  /** See KeySpace. Undefined unless the store was full. */
+  readonly hashSeed: number | undefined;
+  /** See KeyLedgers. 0 unless the wall clock was changed. */
+  readonly noRefundsUs: number;
+}

@@ -1,0 +1,68 @@
+// Decides which writes must survive a crash of the database, and warns if counts are at risk or lost. A commit that
+// waits for the disk is slow. That is worth it for a monthly quota, but not for a count that expires within minutes.
+
+import type { Policy } from "../../policy/policy.ts";
+import { isPlainTake } from "../../ports/parts.ts";
+import type { Part } from "../../ports/store.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import type { RowCall } from "../rows/row-calls.ts";
+import type { RowDatabase } from "./row-database.ts";
+
+const DAY_US = 86_400_000_000;
+
+/**
+ * False only for plain checks of short limits. Their row may also hold a block, a reservation or the quota of another
+ * plan. Those are safe, because a crash returns the row to a version no older than its last durable commit.
+ */
+export function mustOutlastCrash(call: RowCall): boolean {
+  if (call.kind === "decide") return mayWriteLastingData(call.part);
+  if (call.kind === "take" && isPlainTake(call)) return call.parts.some(mayWriteLastingData);
+  return true;
+}
+
+function mayWriteLastingData({ policy }: Part): boolean {
+  return hasLongWindow(policy) || policy.blockUs > 0;
+}
+
+function hasLongWindow({ limits }: Policy): boolean {
+  return limits.some(({ windowUs }) => windowUs >= DAY_US);
+}
+
+/** The warnings about the durability of one database. */
+export class Durability {
+  readonly #database: RowDatabase;
+  readonly #warn: (warning: Warning) => void;
+  /** The name of the first policy with a window of a day or more. */
+  #longPolicy: string | undefined;
+  #hasWarnedOfRisk = false;
+
+  constructor(database: RowDatabase, warn: (warning: Warning) => void) {
+    this.#database = database;
+    this.#warn = warn;
+  }
+
+  use(policy: Policy): void {
+    if (hasLongWindow(policy)) this.#longPolicy ??= policy.name;
+  }
+
+  /** Warns once if there is a long quota, and the database is configured so that a crash can lose it. */
+  warnIfNotPersistent(): void {
+    const { name, persistenceRemedy } = this.#database;
+    const isAtRisk = persistenceRemedy !== undefined && this.#longPolicy !== undefined;
+    if (!isAtRisk || this.#hasWarnedOfRisk) return;
+    this.#hasWarnedOfRisk = true;
+
+    const risk = `The counts of policy ${this.#longPolicy} last a day or more, but ${name} can lose them in a crash`;
+    this.#warn({
+      code: "TIDEGATE_STORE_NOT_PERSISTENT",
+      message: `${risk}. ${persistenceRemedy}.`,
+    });
+  }
+
+  warnOfLoss(): void {
+    const message =
+      `${this.#database.name} has lost counts: they were deleted, a backup was restored, or a lagging standby ` +
+      "took over. The affected keys start again with their full limit.";
+    this.#warn({ code: "TIDEGATE_STORE_LOST_DATA", message });
+  }
+}

@@ -1,0 +1,101 @@
+// Tracks the rows for which this node competes with others. A transaction skips the rows that another node has locked,
+// and their calls are postponed. If we only tried again, a busier node might hold the lock every time. So the next
+// transaction briefly waits for these rows in the database's own queue, which gives each node a turn.
+
+import type { SteadyClock } from "../../ports/clock.ts";
+import type { RowChange } from "../rows/row-batch.ts";
+import { type RowCall, rowsToLock } from "../rows/row-calls.ts";
+import { LockHolders } from "./lock-holders.ts";
+import { TRANSACTION_MS } from "./row-database.ts";
+import type { BatchResults } from "./skipped-rows.ts";
+
+interface PostponedCall {
+  readonly call: RowCall;
+  /** When it was first queued. */
+  readonly since: number;
+}
+
+/** All instants are on the steady clock, in microseconds. */
+export class LockContention {
+  readonly #clock: SteadyClock;
+  readonly #holders = new LockHolders();
+  /** The rows for which the next transaction waits. */
+  #awaited = new Set<string>();
+  /** Since when this node has had postponed calls without a break; Infinity if it has none. */
+  #waitingSince = Number.POSITIVE_INFINITY;
+  #lastPostponedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: SteadyClock) {
+    this.#clock = clock;
+  }
+
+  /** It stays true for a while after the last postponed call, so that the calls behind that one get their turn too. */
+  get isRecent(): boolean {
+    return this.#clock.steady() - this.#lastPostponedAt < 1_000 * TRANSACTION_MS;
+  }
+
+  isAwaited(row: string): boolean {
+    return this.#awaited.has(row);
+  }
+
+  /** Returns how long this node has waited for its turn, or its oldest call if that is longer. */
+  ageMs(oldestCallAt: number, now: number): number {
+    return (now - Math.min(oldestCallAt, this.#waitingSince)) / 1_000;
+  }
+
+  /**
+   * A row that one transaction keeps locked is an outage for its key, and no wait will help. Returns the results with
+   * an error for each postponed call that needs such a row.
+   * @param holders the id of the transaction that holds each skipped row.
+   */
+  failStuckCalls(
+    calls: readonly RowCall[],
+    results: BatchResults,
+    holders: ReadonlyMap<string, string>,
+    startedAt: number,
+  ): BatchResults {
+    if (holders.size === 0) return results;
+
+    const errorsByRow = this.#holders.findStuck(holders, startedAt, this.#clock.steady());
+    for (const row of errorsByRow.keys()) {
+      this.#awaited.delete(row);
+    }
+
+    return calls.map((call, index) => {
+      if (results[index] !== undefined) return results[index];
+      const stuckRow = rowsToLock(call).find((row) => errorsByRow.has(row));
+      return stuckRow === undefined ? undefined : { error: errorsByRow.get(stuckRow) };
+    });
+  }
+
+  /** Call it each time a batch has run, before its commit. */
+  observe(calls: readonly RowCall[], results: BatchResults, changes: readonly RowChange[]): void {
+    const isCallerPostponed = calls.some(
+      (call, index) => results[index] === undefined && hasCaller(call),
+    );
+    if (isCallerPostponed) this.#lastPostponedAt = this.#clock.steady();
+
+    // All calls were answered without a write, as when a busy key is denied. That needs no lock, so stop waiting.
+    if (changes.length === 0 && !results.includes(undefined)) this.#awaited.clear();
+  }
+
+  /** Call it after each commit, with the calls of that batch that got no result. */
+  planNextWait(postponed: readonly PostponedCall[], batchSize: number): void {
+    const [oldest] = postponed;
+    if (oldest === undefined) {
+      this.#waitingSince = Number.POSITIVE_INFINITY;
+      return;
+    }
+    this.#waitingSince = Math.min(this.#waitingSince, oldest.since);
+
+    // If this batch has waited in vain, and has delayed other keys by it, the next one does not wait.
+    const hasDelayedOthers = this.#awaited.size > 0 && postponed.length < batchSize;
+    const rows = hasDelayedOthers ? [] : postponed.flatMap(({ call }) => rowsToLock(call));
+    this.#awaited = new Set(rows);
+  }
+}
+
+/** Announcements run in the background, so it delays nobody if they are postponed. */
+export function hasCaller(call: RowCall): boolean {
+  return call.kind !== "announce";
+}

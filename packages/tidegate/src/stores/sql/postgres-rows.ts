@@ -1,0 +1,145 @@
+// Locks, reads and writes the rows of a transaction in PostgreSQL.
+//
+// Only a row that exists can be locked. So a transaction first inserts an empty placeholder for each missing row, and
+// at its end deletes those that have stayed empty. An empty row counts as missing.
+
+import type { SteadyClock } from "../../ports/clock.ts";
+import { SQL_STATE } from "./postgres-errors.ts";
+import type { PostgresSession, Statement, TextRows } from "./postgres-session.ts";
+import {
+  BEGIN,
+  IS_STANDBY,
+  type PostgresTable,
+  READ_CLOCK,
+  ROLLBACK,
+  SET_UP,
+  SET_UP_ASYNC,
+  SET_UP_LOCKS,
+} from "./postgres-statements.ts";
+import type { RowsRead, RowTransaction } from "./row-database.ts";
+
+/** After this many transactions in a row that found and locked all their rows, the next one expects that too. */
+const OPTIMISTIC_AFTER = 4;
+/** A wrong expectation costs a third round trip. If a read takes longer than this, that could exceed a timeout. */
+const MAX_OPTIMISTIC_READ_US = 10_000;
+
+/** The xmax of a row that no transaction has locked. */
+const NO_HOLDER = "0";
+
+export class PostgresRows {
+  readonly #table: PostgresTable;
+  readonly #clock: SteadyClock;
+  /** Number of transactions since one has missed or skipped a row, or was slow. */
+  #smoothReads = 0;
+  /** Placeholders get the expiry of a recent row. If that guess is right, their update leaves the indexes alone. */
+  #likelyExpiry = 0;
+
+  constructor(table: PostgresTable, clock: SteadyClock) {
+    this.#table = table;
+    this.#clock = clock;
+  }
+
+  /** Reads the rows. If any must be locked, this begins a transaction, which the caller must end. */
+  async read(
+    session: PostgresSession,
+    transaction: RowTransaction,
+    { mayWait }: { mayWait: boolean },
+  ): Promise<RowsRead> {
+    const startedAt = this.#clock.steady();
+    const read =
+      transaction.locked.length === 0
+        ? await this.#readWithoutLocks(session, transaction.names)
+        : await this.#lockAndRead(session, transaction, mayWait ? transaction.awaited : []);
+
+    if (this.#clock.steady() - startedAt > MAX_OPTIMISTIC_READ_US) this.#smoothReads = 0;
+    return read;
+  }
+
+  async #readWithoutLocks(session: PostgresSession, names: readonly string[]): Promise<RowsRead> {
+    const results = await session.run(SET_UP, IS_STANDBY, this.#table.read(names), READ_CLOCK);
+    const [standby, rows, clock] = lastThree(results);
+
+    // A standby rejects locks by itself, but would answer a plain read.
+    if (onlyValue(standby) !== "f") {
+      const error = new Error("it is a read-only standby, whose counts may lag");
+      throw Object.assign(error, { code: SQL_STATE.readOnly });
+    }
+    return parseRows(rows, clock, []);
+  }
+
+  async #lockAndRead(
+    session: PostgresSession,
+    { names, locked, ageMs, isDurable }: RowTransaction,
+    awaited: readonly string[],
+  ): Promise<RowsRead> {
+    const table = this.#table;
+    const lock = [isDurable ? SET_UP_LOCKS : SET_UP_ASYNC, table.lock(locked)];
+    const statements: Statement[] = [];
+
+    // If all rows exist and are free, the statement that locks them also reads them: four statements in place of nine.
+    const isOptimistic = names.length === locked.length && this.#smoothReads >= OPTIMISTIC_AFTER;
+    if (isOptimistic) {
+      const [_setUp, rows, clock] = lastThree(await session.run(BEGIN, ...lock, READ_CLOCK));
+      const read = parseRows(rows, clock, []);
+      if (hasLockedAll(locked, read)) return read;
+      statements.push(ROLLBACK);
+    }
+
+    statements.push(...table.addMissing(locked, this.#likelyExpiry), BEGIN);
+    if (awaited.length > 0) statements.push(...table.waitFor(awaited, ageMs));
+    statements.push(...lock, table.read(names), READ_CLOCK);
+    const [lockedRows, rows, clock] = lastThree(await session.run(...statements));
+
+    const granted = new Set(lockedRows.map(([name]) => name));
+    const skipped = locked.filter((name) => !granted.has(name));
+    const read = parseRows(rows, clock, skipped);
+    this.#smoothReads = hasLockedAll(locked, read) ? this.#smoothReads + 1 : 0;
+    return read;
+  }
+
+  /** Returns the statements that store the result of a transaction's work; none if there is nothing to commit. */
+  planWrites(
+    locked: readonly string[],
+    { stored, now, skipped }: RowsRead,
+    { changes, sweep }: ReturnType<RowTransaction["work"]>,
+  ): Statement[] {
+    const written = changes.filter(({ text }) => text !== "");
+    const newTexts = new Map(changes.map(({ name, text }) => [name, text]));
+    const isEmpty = (name: string) => (newTexts.get(name) ?? stored.get(name) ?? "") === "";
+    const empty = locked.filter((name) => isEmpty(name) && !skipped.has(name));
+    if (written.length === 0 && empty.length === 0) return [];
+
+    this.#likelyExpiry = written[0]?.expires ?? this.#likelyExpiry;
+
+    const statements: Statement[] = [];
+    if (written.length > 0) statements.push(this.#table.write(written));
+    if (empty.length > 0) statements.push(this.#table.remove(empty));
+    if (sweep > 0) statements.push(this.#table.sweep(sweep, now));
+    return statements;
+  }
+}
+
+function hasLockedAll(locked: readonly string[], { stored, skipped }: RowsRead): boolean {
+  return skipped.size === 0 && locked.every((name) => stored.has(name));
+}
+
+function parseRows(rows: TextRows, clock: TextRows, skippedRows: readonly string[]): RowsRead {
+  const stored = new Map<string, string>();
+  const skipped = new Set(skippedRows);
+  const holders = new Map<string, string>();
+
+  for (const [name, state, holder] of rows as [string, string, string][]) {
+    if (state !== "") stored.set(name, state);
+    if (skipped.has(name) && holder !== NO_HOLDER) holders.set(name, holder);
+  }
+  return { stored, now: Number(onlyValue(clock)), skipped, holders };
+}
+
+/** Returns the results of the last three statements of a round trip. The earlier ones only prepare them. */
+function lastThree(results: readonly TextRows[]): [TextRows, TextRows, TextRows] {
+  return results.slice(-3) as [TextRows, TextRows, TextRows];
+}
+
+function onlyValue(rows: TextRows): string | undefined {
+  return rows[0]?.[0];
+}
