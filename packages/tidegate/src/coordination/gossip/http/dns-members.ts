@@ -1,4 +1,5 @@
-// The members of a cluster by DNS: all addresses of one name, looked up again every few seconds.
+// The members of a cluster by DNS: all addresses of one name, looked up again every few seconds. If a lookup
+// fails, the last known members stay.
 
 import { lookup } from "node:dns/promises";
 import { formatPeerAddress, type PeerAddress } from "../../../options/peer-address.ts";
@@ -31,8 +32,10 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
   let members: readonly string[] = [];
   let isFailing = false;
   let isClosed = false;
-  let cancel = (): void => undefined;
-  const lookUp = async () => {
+  let cancelNextLookup: (() => void) | undefined;
+
+  /** Never rejects. */
+  async function lookUp(): Promise<void> {
     let error: Error | undefined;
     try {
       const hosts = await resolve(name.host);
@@ -43,17 +46,23 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
       error = thrown as Error;
     }
     if (isClosed) return;
-    cancel = timer.after(LOOKUP_INTERVAL_MS, () => void lookUp());
-    if (isFailing === (error !== undefined)) return;
-    isFailing = !isFailing;
-    resolved(error, members);
-  };
+
+    cancelNextLookup = timer.after(LOOKUP_INTERVAL_MS, () => void lookUp());
+
+    // Report only changes, or an outage of DNS would fill the log.
+    const hasFailed = error !== undefined;
+    if (hasFailed !== isFailing) {
+      isFailing = hasFailed;
+      resolved(error, members);
+    }
+  }
+
   await waitAtMost(FIRST_ANSWER_MS, timer, lookUp());
   return {
     members: () => members,
     close() {
       isClosed = true;
-      cancel();
+      cancelNextLookup?.();
     },
   };
 }

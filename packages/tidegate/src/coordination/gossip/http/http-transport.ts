@@ -4,8 +4,6 @@
 // another address, or a node that a member has reported. So two clusters stay apart, even if one of them lists a node
 // of the other: that node rejects its messages, and sends none.
 
-import { Agent, type IncomingMessage, request } from "node:http";
-import { request as requestSecurely, Agent as SecureAgent } from "node:https";
 import { optionError, validateOptions } from "../../../options/options.ts";
 import {
   formatPeerAddress,
@@ -13,34 +11,21 @@ import {
   parseListenAddress,
   parsePeerAddress,
 } from "../../../options/peer-address.ts";
-import type { FieldName } from "../../../options/problem.ts";
-import { setNewest } from "../../../platform/collections.ts";
-import { type Timer, waitAtMost } from "../../../ports/timer.ts";
+import type { Timer } from "../../../ports/timer.ts";
 import type { Transport } from "../../../ports/transport.ts";
 import { createSystemId, systemTimer } from "../../../runtime/system.ts";
-import { type DnsMembers, type DnsMembersOptions, watchDns } from "./dns-members.ts";
+import { type DnsMembers, watchDns } from "./dns-members.ts";
 import { findOwnHost, isAnyHost } from "./own-host.ts";
-import { type LossReason, PeerLink, TIMEOUT_MS } from "./peer-link.ts";
-import {
-  addressOf,
-  MAX_REQUEST_BYTES,
-  NODE_HEADER,
-  PATH,
-  type PeerConnections,
-  type PeerTls,
-  REQUEST_PATH,
-  type Receiver,
-  type RejectionReason,
-  type RequestHandler,
-  startPeerServer,
-} from "./peer-server.ts";
-
-/** Peers whose state is kept. The link that was used least recently is removed first. */
-const MAX_LINKS = 2_048;
-/** How long a connection without requests stays open. */
-const IDLE_MS = 60_000;
-/** How long close() waits for messages in flight. */
-const FLUSH_MS = 800;
+import type { LossReason } from "./peer-link.ts";
+import { PeerLinks, validateAddress } from "./peer-links.ts";
+import type {
+  PeerConnections,
+  Receiver,
+  RejectionReason,
+  RequestHandler,
+} from "./peer-listener.ts";
+import { type PeerServer, type PeerTls, startPeerServer } from "./peer-server.ts";
+import { addressOfNode, formatNodeName } from "./protocol.ts";
 
 /** Receives events of a transport. Every method is optional, is called synchronously, and must not throw. */
 export interface HttpTransportTelemetry {
@@ -127,188 +112,137 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   const { advertise, tls } = options;
   const { connections, telemetry, timer = systemTimer } = options.internal ?? {};
   const listen = validateAddress("listen", options.listen, parseListenAddress);
-  const members = validateMembers(options.members);
+  const { list, dnsName } = validateMembers(options.members);
   if (advertise !== undefined) validateAddress("advertise", advertise);
-  let receiver: Receiver | undefined;
-  let handler: RequestHandler | undefined;
-  let known: DnsMembers = { members: () => (Array.isArray(members) ? members : []), close() {} };
-  let name = "";
-  const links = new PeerLinks({ tls, timer, telemetry, name: () => name });
+
+  const state: TransportState = {
+    name: "",
+    membership: { members: () => list, close() {} },
+    receiver: undefined,
+    handler: undefined,
+  };
+  const links = new PeerLinks({
+    tls,
+    timer,
+    name: () => state.name,
+    lost: (reason, peer) => telemetry?.lost?.(reason, peer),
+  });
   const server = await startPeerServer({
     listen,
     tls,
     connections,
-    receiver: () => receiver,
-    handler: () => handler,
-    name: () => name,
-    allows: (sender) =>
-      sender === name || known.members().includes(addressOf(sender)) || links.leadTo(sender),
+    receiver: () => state.receiver,
+    handler: () => state.handler,
+    name: () => state.name,
+    allows: (sender) => {
+      const isMember = state.membership.members().includes(addressOfNode(sender));
+      return sender === state.name || isMember || links.leadTo(sender);
+    },
     rejected: (...rejection) => telemetry?.rejected?.(...rejection),
   });
+
+  // The port may be known only now.
   const { port } = server;
   const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
   const address = formatPeerAddress(parsePeerAddress(advertise ?? "", port) ?? { host, port });
-  // The host name of a machine may have characters that a header cannot carry.
-  name = `${address.replace(/[^!-~]/g, "?")} ${createSystemId()}`;
-  if (!Array.isArray(members)) {
-    const resolved: DnsMembersOptions["resolved"] = (...result) => telemetry?.resolved?.(...result);
-    known = await watchDns({ name: members, timer, resolved });
+  state.name = formatNodeName(address, createSystemId());
+
+  if (dnsName !== undefined) {
+    state.membership = await watchDns({
+      name: dnsName,
+      timer,
+      resolved: (error, members) => telemetry?.resolved?.(error, members),
+    });
   }
-  const close = async () => {
-    known.close();
-    await links.close();
-    receiver = undefined;
-    server.close();
-  };
+  const hasFixedMembers = dnsName === undefined;
+  return createTransport(state, { address, server, links, telemetry, hasFixedMembers });
+}
+
+/** The values that are set after the server has begun to listen. It reads them for each request. */
+interface TransportState {
+  /** This node's value of NODE_HEADER. */
+  name: string;
+  /** A fixed list, which is empty until the lookups of a DNS name replace it. */
+  membership: DnsMembers;
+  /** Set while gossip has the transport open. */
+  receiver: Receiver | undefined;
+  handler: RequestHandler | undefined;
+}
+
+interface TransportParts {
+  readonly address: string;
+  readonly server: PeerServer;
+  readonly links: PeerLinks;
+  readonly telemetry: HttpTransportTelemetry | undefined;
+  readonly hasFixedMembers: boolean;
+}
+
+function createTransport(state: TransportState, parts: TransportParts): HttpTransport {
+  const { address, server, links, telemetry, hasFixedMembers } = parts;
+  const { membership } = state;
   let closing: Promise<void> | undefined;
+
+  async function close(): Promise<void> {
+    membership.close();
+    // Keep receiving while the last messages leave.
+    await links.close();
+    state.receiver = undefined;
+    server.close();
+  }
+
   return {
-    port,
+    port: server.port,
     address,
-    setTls(renewed) {
-      server.setTls(renewed);
-      links.setTls(renewed);
-    },
     open(receive, maxBytes) {
-      receiver = { receive, maxBytes };
+      state.receiver = { receive, maxBytes };
     },
     send(to, message) {
-      const isTooLarge = receiver !== undefined && message.length > receiver.maxBytes;
-      if (isTooLarge) telemetry?.lost?.("too-large", to);
-      else links.send(to, message);
-    },
-    members: () => known.members(),
-    knowsMembers: () => Array.isArray(members) || known.members().length > 0,
-    isRejected: () => known.members().some((member) => links.find(member)?.isUnlisted),
-    isListening: (peer) => links.find(peer)?.isListening === true,
-    request: (peer, body) => links.request(peer, body),
-    serve(given) {
-      handler = given;
-    },
-    whyUnreachable(peer) {
-      const link = links.find(peer);
-      return link && (link.reason ?? "the peer has sent no counts lately");
+      // The peers are expected to have the same limit as this node.
+      const isTooLarge = state.receiver !== undefined && message.length > state.receiver.maxBytes;
+      if (isTooLarge) {
+        telemetry?.lost?.("too-large", to);
+      } else {
+        links.send(to, message);
+      }
     },
     close() {
       closing ??= close();
       return closing;
     },
+
+    members: () => membership.members(),
+    knowsMembers: () => hasFixedMembers || membership.members().length > 0,
+    isRejected: () => membership.members().some((member) => links.find(member)?.isUnlisted),
+    isListening: (peer) => links.find(peer)?.isListening === true,
+    whyUnreachable(peer) {
+      const link = links.find(peer);
+      if (link === undefined) return undefined;
+      return link.reason ?? "the peer has sent no counts lately";
+    },
+
+    request: (peer, body) => links.request(peer, body),
+    serve(handler) {
+      state.handler = handler;
+    },
+    setTls(renewed) {
+      server.setTls(renewed);
+      links.setTls(renewed);
+    },
   };
 }
 
-function validateAddress(field: FieldName, value: unknown, parse = parsePeerAddress): PeerAddress {
-  const address = typeof value === "string" ? parse(value) : undefined;
-  if (address !== undefined) return address;
-  throw optionError(field, 'an address such as "10.0.0.1:8083"', value);
-}
-
-/** Returns the addresses of a list, or the DNS name. */
-function validateMembers(members: HttpTransportOptions["members"]): string[] | PeerAddress {
+/** Returns either a list of addresses, or an empty one and a DNS name. */
+function validateMembers(members: unknown): { list: string[]; dnsName?: PeerAddress } {
   if (Array.isArray(members)) {
-    return members.map((member, index) => {
+    const list = members.map((member, index) => {
       return formatPeerAddress(validateAddress(["members", index], member));
     });
+    return { list };
   }
+
   if (typeof members !== "object" || members === null) {
     throw optionError("members", 'a list of addresses, or { dns: "tidegate-peers:8083" }', members);
   }
-  return validateAddress(["members", "dns"], (members as { readonly dns: string }).dns);
-}
-
-interface PeerLinksOptions {
-  readonly tls: PeerTls | undefined;
-  readonly timer: Timer;
-  readonly telemetry: HttpTransportTelemetry | undefined;
-  /** Returns this node's value of NODE_HEADER. */
-  readonly name: () => string;
-}
-
-/** The links to all peers, by address. The link that was used last is last. */
-class PeerLinks {
-  readonly #links = new Map<string, PeerLink>();
-  readonly #agent: Agent;
-  readonly #options: PeerLinksOptions;
-  #isClosed = false;
-
-  constructor(options: PeerLinksOptions) {
-    this.#agent = createAgent(options.tls);
-    this.#options = options;
-  }
-
-  /** The agent pools connections by these options, so the old ones become idle and close. */
-  setTls({ cert, key, ca }: PeerTls): void {
-    Object.assign((this.#agent as SecureAgent).options, { cert, key, ca });
-  }
-
-  send(address: string, message: Uint8Array): void {
-    const link = this.#isClosed ? undefined : this.#linkTo(address);
-    if (link === undefined) this.#options.telemetry?.lost?.("unreachable", address);
-    else link.send(message);
-  }
-
-  async request(address: string, body: Uint8Array): Promise<Uint8Array> {
-    const target = validateAddress("address", address);
-    if (this.#isClosed) throw new Error("the transport is closed");
-    const sent = this.#post(target, REQUEST_PATH).end(body);
-    const cancel = this.#options.timer.after(TIMEOUT_MS, () => {
-      sent.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`));
-    });
-    sent.on("close", cancel);
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      sent.on("response", resolve).on("error", reject);
-    });
-    const fits = Number(response.headers["content-length"]) <= MAX_REQUEST_BYTES;
-    if (response.statusCode === 200 && fits) return Buffer.concat(await response.toArray());
-    sent.destroy();
-    throw new Error(`the peer rejected the request with HTTP status ${response.statusCode}`);
-  }
-
-  /** Returns the link to a peer; undefined if nothing was sent to it yet. */
-  find(address: string): PeerLink | undefined {
-    return this.#links.get(address);
-  }
-
-  /** Whether one of the links leads to the process with this value of NODE_HEADER. */
-  leadTo(name: string): boolean {
-    return [...this.#links.values()].some((link) => link.name === name);
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    const links = [...this.#links.values()];
-    const idle = Promise.all(links.map((link) => link.idle()));
-    await waitAtMost(FLUSH_MS, this.#options.timer, idle);
-    for (const link of links) link.close();
-    // Ends the requests that are still in flight.
-    this.#agent.destroy();
-    await idle;
-  }
-
-  #post(target: PeerAddress, path: string) {
-    const send = this.#agent instanceof SecureAgent ? requestSecurely : request;
-    const headers = { [NODE_HEADER]: this.#options.name() };
-    return send({ ...target, agent: this.#agent, method: "POST", path, headers });
-  }
-
-  #linkTo(address: string): PeerLink | undefined {
-    let link = this.#links.get(address);
-    if (link === undefined) {
-      // The address may come from a message, so it may be invalid.
-      const target = parsePeerAddress(address);
-      if (target === undefined) return undefined;
-      const post = () => this.#post(target, PATH);
-      const { timer, telemetry } = this.#options;
-      link = new PeerLink({ post, timer, lost: (reason) => telemetry?.lost?.(reason, address) });
-    }
-    setNewest(this.#links, address, link, MAX_LINKS);
-    return link;
-  }
-}
-
-function createAgent(tls: PeerTls | undefined): Agent {
-  const settings = { keepAlive: true, timeout: IDLE_MS };
-  if (tls === undefined) return new Agent(settings);
-  const { cert, key, ca, name } = tls;
-  const servername = name === undefined ? {} : { servername: name };
-  const trust = { ca, rejectUnauthorized: true, allowPartialTrustChain: true };
-  return new SecureAgent({ ...settings, cert, key, ...servername, ...trust });
+  const { dns } = members as { readonly dns?: unknown };
+  return { list: [], dnsName: validateAddress(["members", "dns"], dns) };
 }

@@ -1,4 +1,4 @@
-// The host under which other peers reach this machine.
+// Guesses the host under which peers reach this machine, for a node that listens on all its addresses.
 
 import { hostname, type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 
@@ -11,6 +11,7 @@ export function isAnyHost(host: string): boolean {
 export function findOwnHost(
   interfaces: NodeJS.Dict<NetworkInterfaceInfo[]> = networkInterfaces(),
 ): string {
+  // An IPv6 address with a scope id is link-local, and of no use to another machine without its own scope.
   const outward = Object.values(interfaces)
     .flatMap((addresses) => addresses ?? [])
     .filter(({ internal, scopeid }) => !internal && !scopeid);

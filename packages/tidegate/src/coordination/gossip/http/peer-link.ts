@@ -1,10 +1,12 @@
-// Sends messages to one peer, with a short queue, a timeout for each request, and a backoff after a failure.
+// Sends gossip messages to one peer, each as an HTTP request. It has a short queue, a timeout for each request, and a
+// backoff after a failure. A message is never sent again, because later ones repeat its content. The link also records
+// how the last request went, which shows whether the peer is down, slow, or of another cluster.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
 import { outsideRequest } from "../../../runtime/outside-request.ts";
 import { systemScheduler } from "../../../runtime/system.ts";
-import { NODE_HEADER, UNLISTED } from "./peer-server.ts";
+import { NODE_HEADER, STATUS } from "./protocol.ts";
 
 /** The maximum length of the queue. The oldest messages are dropped first, because newer ones repeat their content. */
 export const MAX_QUEUE = 8;
@@ -14,8 +16,12 @@ export const MAX_IN_FLIGHT = 4;
 export const TIMEOUT_MS = 2_000;
 /** Time without an answer after which `reason` is set. A peer may count as unreachable before the timeout passes. */
 export const QUIET_MS = 500;
-const BACKOFF_MS_MIN = 100;
-const BACKOFF_MS_MAX = 1_000;
+
+/** The backoff doubles with each failure in a row. */
+const MIN_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 1_000;
+
+const MAX_REASON_LENGTH = 200;
 
 /**
  * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it rejected the
@@ -43,6 +49,7 @@ export class PeerLink {
    * accepts connections for a process that is busy or paused, but not for one that has ended.
    */
   isListening = false;
+
   readonly #options: PeerLinkOptions;
   readonly #queue: Uint8Array[] = [];
   readonly #inFlight = new Set<Promise<void>>();
@@ -50,6 +57,7 @@ export class PeerLink {
   #failures = 0;
   /** Cancels the timer that ends the backoff; undefined if there is no backoff. */
   #cancelBackoff: (() => void) | undefined;
+  #isClosed = false;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
@@ -57,34 +65,45 @@ export class PeerLink {
 
   /** Sends a message. It is dropped during a backoff, if the queue overflows, or if its request times out. */
   send(message: Uint8Array): void {
-    if (this.#cancelBackoff !== undefined) {
+    if (this.#isSuspended()) {
       this.#options.lost("unreachable");
       return;
     }
+
     this.#queue.push(message);
     this.#sendQueued();
-    if (this.#queue.length <= MAX_QUEUE) return;
-    this.#queue.shift();
-    this.#options.lost("queue");
+    if (this.#queue.length > MAX_QUEUE) {
+      this.#queue.shift();
+      this.#options.lost("queue");
+    }
   }
 
   /** Resolves when the queue is empty and no request is in flight. */
   async idle(): Promise<void> {
-    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
+    // Each request that ends starts the next queued one.
+    while (this.#inFlight.size > 0) {
+      await Promise.all(this.#inFlight);
+    }
   }
 
   /** Drops all queued messages, and all later ones. */
   close(): void {
     this.#cancelBackoff?.();
-    this.#cancelBackoff = () => undefined;
+    this.#cancelBackoff = undefined;
+    this.#isClosed = true;
     this.#dropQueue();
+  }
+
+  #isSuspended(): boolean {
+    return this.#isClosed || this.#cancelBackoff !== undefined;
   }
 
   #sendQueued(): void {
     // After a failure, probe with a single request. A frozen peer would otherwise pile up four connections per retry.
-    const max = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
-    while (this.#queue.length > 0 && this.#inFlight.size < max) {
-      const delivery = this.#deliver(this.#queue.shift()!).then(() => {
+    const maxInFlight = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
+    while (this.#queue.length > 0 && this.#inFlight.size < maxInFlight) {
+      const message = this.#queue.shift()!;
+      const delivery = this.#deliver(message).then(() => {
         this.#inFlight.delete(delivery);
         this.#sendQueued();
       });
@@ -93,23 +112,30 @@ export class PeerLink {
   }
 
   async #deliver(message: Uint8Array): Promise<void> {
-    const answer = await outsideRequest(() => this.#request(message));
-    this.isUnlisted = !(answer instanceof Error) && answer.statusCode === UNLISTED;
-    if (answer instanceof Error) {
-      this.#fail(answer);
-      return;
+    const outcome = await outsideRequest(() => this.#request(message));
+    if (outcome instanceof Error) {
+      this.#handleFailure(outcome);
+    } else {
+      this.#handleResponse(outcome);
     }
+  }
+
+  #handleResponse({ statusCode, statusMessage, headers }: IncomingMessage): void {
     this.#failures = 0;
-    const { statusCode, statusMessage, headers } = answer;
     this.name = headers[NODE_HEADER] as string | undefined;
-    // A 503 without a name comes from a proxy that has no peer behind it.
-    this.isListening = statusCode === 204 || (statusCode === 503 && this.name !== undefined);
-    if (statusCode === 204) {
+    this.isUnlisted = statusCode === STATUS.unlisted;
+
+    const isReceived = statusCode === STATUS.received;
+    // Without a name, this status comes from a proxy that has no peer behind it.
+    const isStarting = statusCode === STATUS.unavailable && this.name !== undefined;
+    this.isListening = isReceived || isStarting;
+
+    if (isReceived) {
       this.reason = undefined;
-      return;
+    } else {
+      this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
+      this.#options.lost(this.isUnlisted ? "unlisted" : "rejected");
     }
-    this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
-    this.#options.lost(this.isUnlisted ? "unlisted" : "rejected");
   }
 
   /** Resolves to the answer, or to the reason why there is none. */
@@ -119,25 +145,28 @@ export class PeerLink {
       const request = post();
       let outcome: IncomingMessage | Error = new Error("the connection was closed");
       let hasTimedOut = false;
-      const isConnected = () => request.socket?.connecting === false;
-      const silence = (ms: number) =>
-        `no ${isConnected() ? "answer" : "connection"} within ${ms} ms`;
+
       const cancelQuiet = timer.after(QUIET_MS, () => {
-        this.reason = silence(QUIET_MS);
-        this.isListening = isConnected();
+        this.reason = describeSilence(request, QUIET_MS);
+        this.isListening = isConnected(request);
       });
       const cancelTimeout = timer.after(TIMEOUT_MS, () => {
         hasTimedOut = true;
-        this.isListening = isConnected();
+        this.isListening = isConnected(request);
         // If this process was busy, an answer may have arrived and not be read yet.
-        systemScheduler.afterTick(() => request.destroy(new Error(silence(TIMEOUT_MS))));
+        systemScheduler.afterTick(() => {
+          request.destroy(new Error(describeSilence(request, TIMEOUT_MS)));
+        });
       });
+
       request.on("response", (response) => {
         outcome = response;
         response.resume();
       });
       request.on("error", (error) => {
+        // An error after the response does not undo the delivery.
         if (outcome instanceof Error) outcome = error;
+        // After a timeout, the error is our own, and proves nothing about the peer.
         if (!hasTimedOut) this.isListening = false;
       });
       // Wait for "close" even after a response, because only then is the connection free for the next request.
@@ -146,18 +175,22 @@ export class PeerLink {
         cancelTimeout();
         resolve(outcome);
       });
+
       request.end(message);
     });
   }
 
   /** Drops all queued messages, and starts a backoff. */
-  #fail(error: Error): void {
+  #handleFailure(error: Error): void {
+    this.isUnlisted = false;
     // A host with several addresses fails with an AggregateError, which has a code but no message.
     this.reason = clip(error.message || (error as NodeJS.ErrnoException).code || error.name);
     this.#options.lost("unreachable");
     this.#dropQueue();
-    if (this.#cancelBackoff !== undefined) return;
-    const backoffMs = Math.min(BACKOFF_MS_MIN * 2 ** this.#failures, BACKOFF_MS_MAX);
+
+    // Several requests in flight may fail together. They count as one failure.
+    if (this.#isSuspended()) return;
+    const backoffMs = Math.min(MIN_BACKOFF_MS * 2 ** this.#failures, MAX_BACKOFF_MS);
     this.#failures += 1;
     this.#cancelBackoff = this.#options.timer.after(backoffMs, () => {
       this.#cancelBackoff = undefined;
@@ -165,11 +198,24 @@ export class PeerLink {
   }
 
   #dropQueue(): void {
-    for (const _ of this.#queue.splice(0)) this.#options.lost("unreachable");
+    const dropped = this.#queue.length;
+    this.#queue.length = 0;
+    for (let count = 0; count < dropped; count += 1) {
+      this.#options.lost("unreachable");
+    }
   }
+}
+
+function isConnected(request: ClientRequest): boolean {
+  return request.socket?.connecting === false;
+}
+
+function describeSilence(request: ClientRequest, ms: number): string {
+  return `no ${isConnected(request) ? "answer" : "connection"} within ${ms} ms`;
 }
 
 /** Shortens text that another machine may have written, for a line of the log. */
 function clip(text: string): string {
-  return text.length > 200 ? `${text.slice(0, 197)}...` : text;
+  if (text.length <= MAX_REASON_LENGTH) return text;
+  return `${text.slice(0, MAX_REASON_LENGTH - "...".length)}...`;
 }
