@@ -1,6 +1,7 @@
 // A storage for the rate limiter of better-auth. It counts the allowed requests of a sliding window.
 
-import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
+import { Counter } from "./counter.ts";
+import { type DropInOptions, readLibraryNumber } from "./options.ts";
 
 /** The `rateLimit.customStorage` of better-auth. */
 export interface BetterAuthStorage {
@@ -28,14 +29,20 @@ export interface BetterAuthStorage {
  */
 export function betterAuthStorage(options: DropInOptions): BetterAuthStorage {
   const counter = new Counter("better-auth", options, { defaultOnFailure: "local" });
-  counter.claim();
+  counter.claims.claim();
+
   return {
-    async consume(key, given) {
-      const window = hostNumber("window", given.window);
-      const max = hostNumber("max", given.max);
-      const rule = { windowMs: 1_000 * window, limit: max, slides: true };
-      const { allowed, retryAfterMs } = await counter.call("check", [key], rule);
-      const waitMs = retryAfterMs ?? rule.windowMs;
+    async consume(key, { window, max }) {
+      const windowMs = 1_000 * readLibraryNumber("window", window);
+      const limit = readLibraryNumber("max", max);
+      const { allowed, retryAfterMs } = await counter.call("check", [key], {
+        windowMs,
+        limit,
+        slides: true,
+      });
+
+      // If no wait helps, as with `max: 0`, better-auth still needs a time.
+      const waitMs = retryAfterMs ?? windowMs;
       return { allowed, retryAfter: allowed ? null : Math.ceil(waitMs / 1_000) };
     },
     close: () => counter.close(),

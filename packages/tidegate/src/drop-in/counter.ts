@@ -1,141 +1,68 @@
-// The limiter behind a drop-in store. The other library passes its numbers with each call, so they are its `limits`.
+// Counts hits for another rate limiting library, such as express-rate-limit. Each drop-in store adapts a Counter to the
+// interface that its library expects. The library passes its numbers with each call, so our limiter has only a
+// placeholder policy, and each request brings its own `limits`.
 
 import type { Limit } from "../algorithms/algorithms.ts";
-import { fixedWindow } from "../algorithms/fixed-window/definition.ts";
-import { slidingLog } from "../algorithms/sliding-log/definition.ts";
-import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
-import { MAX_DURATION_MS } from "../options/duration.ts";
-import { MAX_UNITS, optionError, validateOptions, validateWord } from "../options/options.ts";
 import { getOrCreate } from "../platform/collections.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { SHORT_QUEUE } from "../policy/request.ts";
-import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
-import { isDevServer } from "../runtime/host.ts";
-import { emitWarning } from "../runtime/warnings.ts";
+import { CountClaims } from "./count-claims.ts";
+import { buildLimit, clampDuration, type HitRule } from "./hit-rule.ts";
+import { type DropInOptions, type DropInSettings, readOptions } from "./options.ts";
 
-/** Options of all drop-in stores. */
-export interface DropInOptions {
-  /** Keeps the counts: `redisStore({ url })` of "tidegate/redis". Several drop-in stores can share one. */
-  readonly store: Store;
-  /** As in createLimiter(): a name of its own, so that a dev server opens only one connection. Default: none. */
-  readonly singleton?: string | undefined;
-  /**
-   * The name of the counts. Give each store its own, which must be equal on all nodes. With a shared `store`, it is
-   * required for express-rate-limit and @fastify/rate-limit, whose limiters have no names. Default "".
-   */
-  readonly prefix?: string;
-  /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
-  readonly timeout?: string | number;
-  /**
-   * If the store does not answer: "error" passes STORE_UNAVAILABLE to the library, "allow" ignores it, and "local"
-   * counts the whole limit in the memory of each process. Default "error"; for better-auth, "local".
-   */
-  readonly onStoreFailure?: "error" | "allow" | "local";
-}
+/** Add a hit, read the count, or remove a hit. */
+export type CounterMethod = "check" | "peek" | "refund";
 
-/** The numbers of one call. */
-export interface HitRule {
-  readonly windowMs: number;
-  /** Most hits in a window. By default, all hits are counted, and none is denied. */
-  readonly limit?: number;
-  /** Whether the window slides. By default, the first hit of a key starts it. */
-  readonly slides?: boolean;
-  /** Number of hits to add or remove. Default 1. */
-  readonly cost?: number;
-  /** How long a denial blocks the key. Default 0. */
-  readonly blockMs?: number;
-}
-
-/** The numbers may come from a function of the request, so their cache is bounded. */
-const MAX_RULES = 1_000;
-/** Above this limit, a log of all hits would take too much memory. */
-export const MAX_LOGGED = 10_000;
-
-interface HostTraits {
-  /** Whether the host passes no name of its limiter, so that only the prefix keeps two of them apart. */
+interface LibraryTraits {
+  /** Whether the library passes no name of its limiter, so that only the prefix keeps two of them apart. */
   readonly isUnnamed?: boolean;
   readonly defaultOnFailure?: "error" | "local";
 }
 
-/** The last open counter that has claimed each name. */
-type Claims = Map<string, { readonly counter: Counter; readonly isReported: boolean }>;
-/** Shared stores with equal options have the same counts, but each store in memory has its own. */
-const sharedClaims: Claims = new Map();
-const memoryClaims = new WeakMap<Store, Claims>();
+/** The numbers may come from a function of the request, so their cache is bounded. */
+const MAX_CACHED_RULES = 1_000;
 
 export class Counter {
-  readonly #name: string;
-  readonly #options: DropInOptions;
+  /** Warns about limiters that share their counts by accident. */
+  readonly claims: CountClaims;
+
+  readonly #library: string;
+  readonly #settings: DropInSettings;
   readonly #policy: PolicyOptions;
-  #limiter!: Limiter;
-  #isOpen = false;
-  readonly #limits = new Map<string, readonly Limit[]>();
+  #limiter: Limiter;
+  #isClosed = false;
+
+  readonly #limitsByRule = new Map<string, readonly Limit[]>();
+  /** A request cannot bring its own `blockFor`, so each duration gets a policy. These are their names. */
   readonly #blockingPolicies = new Set<string>();
 
-  /** @param name of the other library; it becomes the name of the policy. */
-  constructor(name: string, options: DropInOptions, traits: HostTraits = {}) {
-    const { defaultOnFailure = "error" } = traits;
-    validateOptions(`the store for ${name}`, options, [
-      "store",
-      "singleton",
-      "prefix",
-      "timeout",
-      "onStoreFailure",
-    ]);
-    const { store, prefix = "", timeout = "1s", onStoreFailure = defaultOnFailure } = options;
-    if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
-    if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
-    validateWord("onStoreFailure", onStoreFailure, ["error", "allow", "local"]);
-    this.#name = name;
-    this.#options = { store, prefix, onStoreFailure, singleton: options.singleton };
+  /** @param library the name of the other library. It becomes the name of the policy. */
+  constructor(library: string, options: DropInOptions, traits: LibraryTraits = {}) {
+    this.#library = library;
+    this.#settings = readOptions(library, options, traits.defaultOnFailure);
+    this.claims = new CountClaims(library, this.#settings);
+
+    // A policy cannot throw if its store fails. For "error", it allows the hit, and `call` throws instead.
+    const { prefix, timeout, onStoreFailure } = this.#settings;
     this.#policy = {
       limits: [buildLimit({ windowMs: 60_000 })],
       timeout,
       onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
+
     const needsWholeStore = traits.isUnnamed && prefix === "";
-    if (needsWholeStore && (unwrapStore(store).isShared || claimsOf(store).has(name))) {
-      const remedy = `without one, all limiters of ${name} on this store would share their counts`;
-      throw optionError("prefix", 'a name such as "login"', options.prefix, remedy);
-    }
-    this.open();
-    if (needsWholeStore) claimsOf(store).set(name, { counter: this, isReported: false });
+    if (needsWholeStore) this.claims.requireUnusedStore(options.prefix);
+    this.#limiter = this.#createLimiter();
+    if (needsWholeStore) this.claims.claimWholeStore();
   }
 
-  /** Opens the counter again after close(), because tests start one application several times. */
-  open(): void {
-    if (this.#isOpen) return;
-    this.#limiter = createLimiter({
-      singleton: this.#options.singleton,
-      store: this.#options.store,
-      policies: { [this.#name]: this.#policy },
-    });
-    this.#blockingPolicies.clear();
-    this.#isOpen = true;
-  }
-
-  /** Registers a limiter of the other library. Warns once if another one in this process uses the same counts. */
-  claim(scope = "", remedy = "Give each a store with its own prefix."): void {
-    const { store, prefix, singleton } = this.#options;
-    const claims = claimsOf(store);
-    const name = JSON.stringify([identityOf(store), this.#name, prefix, scope]);
-    const last = claims.get(name);
-    const isReload =
-      last && last.counter !== this && singleton && last.counter.#options.singleton === singleton;
-    const isTaken = last !== undefined && !(isReload && isDevServer());
-    if (last || claims.size < MAX_RULES) claims.set(name, { counter: this, isReported: isTaken });
-    if (!isTaken || last.isReported) return;
-    const message = `Two limiters of ${this.#name} have the prefix "${prefix}", and share their counts. ${remedy}`;
-    emitWarning({ code: "TIDEGATE_SHARED_COUNTS", message });
-  }
-
-  /** Adds a hit, reads the count, or removes a hit. `key` has the parts that identify the count. */
+  /** @param key the parts that identify the count, such as a route and a caller. */
   async call(
-    method: "check" | "peek" | "refund",
+    method: CounterMethod,
     key: readonly unknown[],
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
@@ -145,87 +72,80 @@ export class Counter {
         ? (this.#limiter as HintedLimiter).check(request, undefined, SHORT_QUEUE)
         : this.#limiter[method](request);
     let decision = await answer.catch(this.#ignoreOutage);
-    if (decision === undefined || decision.source === "fail-open") {
-      if (this.#options.onStoreFailure === "error")
-        throw new TidegateError(
-          "STORE_UNAVAILABLE",
-          "the store of the rate limiter does not answer",
-        );
-      decision ??= await this.#limiter.peek(request);
+
+    const hasStoreFailed = decision === undefined || decision.source === "fail-open";
+    if (hasStoreFailed && this.#settings.onStoreFailure === "error") {
+      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
     }
+    // During an outage, a refund rejects, but a peek still returns a decision.
+    decision ??= await this.#limiter.peek(request);
+
     // A hit that the store has missed counts as the first.
-    return {
-      ...decision,
-      hits: Math.max(decision.limit - decision.remaining, method === "check" ? 1 : 0),
-    };
+    const minHits = method === "check" ? 1 : 0;
+    return { ...decision, hits: Math.max(decision.limit - decision.remaining, minHits) };
   }
 
   async reset(key: readonly unknown[]): Promise<void> {
-    const request = { policy: this.#name, key: this.#buildKey(key) };
+    const request = { policy: this.#library, key: this.#buildKey(key) };
     await this.#limiter.reset(request).catch(this.#ignoreOutage);
   }
 
   async close(): Promise<void> {
-    this.#isOpen = false;
-    const claims = claimsOf(this.#options.store);
-    for (const [name, { counter }] of claims) if (counter === this) claims.delete(name);
+    this.#isClosed = true;
+    this.claims.releaseAll();
     await this.#limiter.close();
   }
 
-  readonly #ignoreOutage = (error: unknown): undefined => {
-    if (!isUnavailable(error) || error === OVERLOADED || this.#options.onStoreFailure === "error")
-      throw error;
-  };
+  /** Undoes close(), because tests start one application several times. */
+  reopen(): void {
+    if (!this.#isClosed) return;
 
-  #buildKey(parts: readonly unknown[]): string {
-    return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
+    this.#limiter = this.#createLimiter();
+    this.#blockingPolicies.clear();
+    this.#isClosed = false;
   }
+
+  #createLimiter(): Limiter {
+    const { singleton, store } = this.#settings;
+    return createLimiter({ singleton, store, policies: { [this.#library]: this.#policy } });
+  }
+
+  /** Swallows the error of an unreachable store, unless the application wants it. Overload is no outage. */
+  readonly #ignoreOutage = (error: unknown): undefined => {
+    const isOutage = isUnavailable(error) && error !== OVERLOADED;
+    if (!isOutage || this.#settings.onStoreFailure === "error") throw error;
+  };
 
   #buildRequest(key: readonly unknown[], rule: HitRule): CheckRequest {
     const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
-    if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
-      // The counts stay in the store.
-      for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
-      this.#blockingPolicies.clear();
-      this.#limits.clear();
-    }
-    const numbers = `${limit}/${windowMs}/${slides}`;
-    const limits = getOrCreate(this.#limits, numbers, () => [buildLimit(rule)]);
-    const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
-    if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
-      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: `${durationOf(blockMs)}ms` });
-      this.#blockingPolicies.add(policy);
-    }
+    this.#clearCacheIfFull();
+
+    const ruleId = `${limit}/${windowMs}/${slides}`;
+    const limits = getOrCreate(this.#limitsByRule, ruleId, () => [buildLimit(rule)]);
+    const policy = blockMs > 0 ? this.#ensureBlockingPolicy(clampDuration(blockMs)) : this.#library;
     return { policy, key: this.#buildKey(key), cost, limits };
   }
-}
 
-/**
- * Validates a number that the other library passes. Those libraries also work with digits from the environment.
- * @throws TidegateError INVALID_OPTION
- */
-export function hostNumber(field: string, value: unknown, remedy?: string): number {
-  const number = typeof value === "string" && value !== "" ? Number(value) : value;
-  if (typeof number === "number" && number >= 0) return number;
-  throw optionError(field, "a number, at least 0", value, remedy);
-}
+  #buildKey(parts: readonly unknown[]): string {
+    return JSON.stringify([this.#settings.prefix, ...parts.map(String)]);
+  }
 
-function claimsOf(store: Store): Claims {
-  if (unwrapStore(store).isShared) return sharedClaims;
-  return getOrCreate(memoryClaims, store, () => new Map());
-}
+  /** Returns the name of a policy whose denials block a key for this long. */
+  #ensureBlockingPolicy(blockMs: number): string {
+    const name = `${this.#library}-${blockMs}`;
+    if (!this.#blockingPolicies.has(name)) {
+      this.#limiter.setPolicy(name, { ...this.#policy, blockFor: `${blockMs}ms` });
+      this.#blockingPolicies.add(name);
+    }
+    return name;
+  }
 
-function buildLimit({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
-  const options = {
-    name: "hits",
-    limit: Math.min(Math.floor(limit), MAX_UNITS),
-    window: `${durationOf(windowMs)}ms`,
-  };
-  if (!slides || limit >= MAX_UNITS) return fixedWindow({ ...options, start: "first-request" });
-  return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
-}
+  /** No count is lost, because the counts are in the store. */
+  #clearCacheIfFull(): void {
+    if (this.#limitsByRule.size + this.#blockingPolicies.size < MAX_CACHED_RULES) return;
 
-/** The other libraries accept any number, such as Number.MAX_SAFE_INTEGER for "for ever". */
-function durationOf(milliseconds: number): number {
-  return Math.min(Math.max(Math.ceil(milliseconds), 1), MAX_DURATION_MS);
+    for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
+    this.#blockingPolicies.clear();
+    this.#limitsByRule.clear();
+  }
 }

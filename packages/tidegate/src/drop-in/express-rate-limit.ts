@@ -3,7 +3,8 @@
 import { isUnavailable } from "../errors.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { logError } from "../runtime/warnings.ts";
-import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
+import { Counter, type CounterMethod } from "./counter.ts";
+import { type DropInOptions, readLibraryNumber } from "./options.ts";
 
 interface Count {
   totalHits: number;
@@ -33,31 +34,43 @@ export interface ExpressRateLimitStore {
  */
 export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitStore {
   const counter = new Counter("express-rate-limit", options, { isUnnamed: true });
-  let windowMs = 60_000;
-  // Version 8 only logs an error of init(), so each call must fail too.
-  const ruleOf = () => ({ windowMs: hostNumber("windowMs", windowMs) });
-  async function call(method: "check" | "peek" | "refund", key: string): Promise<Count> {
-    const { hits, resetAfterMs } = await counter.call(method, [key], ruleOf());
+
+  // The library passes its window later, to init(). Version 8 only logs an error that init() throws, so an invalid
+  // window is kept, and fails each call too.
+  let givenWindowMs = 60_000;
+  const readWindowMs = () => readLibraryNumber("windowMs", givenWindowMs);
+
+  async function call(method: CounterMethod, key: string): Promise<Count> {
+    const { hits, resetAfterMs } = await counter.call(method, [key], { windowMs: readWindowMs() });
     return { totalHits: hits, resetTime: dateAfter(resetAfterMs) };
   }
+
   return {
     prefix: `${options.prefix ?? ""}:`,
-    init(settings) {
-      windowMs = settings.windowMs;
-      ruleOf();
-      counter.open();
-      counter.claim();
+
+    init({ windowMs }) {
+      givenWindowMs = windowMs;
+      // Throws if the window is invalid.
+      readWindowMs();
+
+      counter.reopen();
+      counter.claims.claim();
     },
+
     increment: (key) => call("check", key),
+
     // The library calls it after the response, where a rejection would end the process.
     decrement: (key) => call("refund", key).then(() => undefined, logUnexpected),
+
     get: (key) => call("peek", key).then((count) => (count.totalHits > 0 ? count : undefined)),
+
     resetKey(key) {
       const reset = counter.reset([key]);
-      // The type of the middleware's resetKey() returns void, so few applications await it.
+      // The middleware's resetKey() is typed as void, so few applications await it. A rejection must not go unhandled.
       reset.catch(logUnexpected);
       return reset;
     },
+
     shutdown: () => counter.close(),
   };
 }

@@ -1,7 +1,8 @@
 // A store for @fastify/rate-limit. That plugin compares the count with `max` and `ban`, so denied hits are counted too.
 
 import { optionError } from "../options/options.ts";
-import { Counter, type DropInOptions, hostNumber } from "./counter.ts";
+import { Counter, type CounterMethod } from "./counter.ts";
+import { type DropInOptions, readLibraryNumber } from "./options.ts";
 
 type CountFunction = (
   key: string,
@@ -48,55 +49,84 @@ interface PluginSettings {
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
   const counter = new Counter("fastify-rate-limit", options, { isUnnamed: true });
+
+  // The plugin creates one instance for itself, and a child for each route that has options of its own.
   return class TidegateStore implements Counts {
     static close = () => counter.close();
+
     readonly #scope: string;
-    /** Undefined if a function chooses it. Only then is the argument read: before version 10, that is `max`. */
-    readonly #windowMs: number | undefined;
+    /** Undefined if a function chooses the window for each request. */
+    readonly #fixedWindowMs: number | undefined;
+
     readonly incr = this.#createCountFunction("check");
     readonly read = this.#createCountFunction("peek");
     readonly decr = this.#createCountFunction("refund");
 
     constructor(settings: PluginSettings) {
-      for (const field of ["continueExceeding", "exponentialBackoff"] as const) {
-        const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
-        if (settings[field]) throw optionError(field, "left out with this store", true, remedy);
+      rejectUnsupported(settings);
+      const { timeWindow } = settings;
+      if (typeof timeWindow !== "function") {
+        this.#fixedWindowMs = readLibraryNumber("timeWindow", timeWindow);
       }
-      const { timeWindow, routeInfo, groupId } = settings;
-      if (typeof timeWindow !== "function") this.#windowMs = hostNumber("timeWindow", timeWindow);
-      counter.open();
       this.#scope = buildScope(settings);
-      if (routeInfo === undefined) counter.claim();
-      else if (routeInfo.url === undefined && !groupId)
-        counter.claim(this.#scope, "Give each call of rateLimit() or createRateLimit() a groupId.");
+
+      counter.reopen();
+      claimCounts(counter, settings, this.#scope);
     }
 
     child(settings: PluginSettings): Counts {
       return new TidegateStore(settings);
     }
 
-    #createCountFunction(method: "check" | "peek" | "refund"): CountFunction {
-      const count = async (key: string, chosenMs: unknown) => {
-        const windowMs = this.#windowMs ?? hostNumber("timeWindow", chosenMs);
+    #createCountFunction(method: CounterMethod): CountFunction {
+      const count = async (key: string, timeWindow: unknown) => {
+        // Prefer the fixed window, because before version 10, the plugin passes `max` in place of this argument.
+        const windowMs = this.#fixedWindowMs ?? readLibraryNumber("timeWindow", timeWindow);
         const { hits, resetAfterMs } = await counter.call(method, [this.#scope, key], { windowMs });
         return { current: hits, ttl: resetAfterMs };
       };
-      return (key, callback, chosenMs) => {
-        count(key, chosenMs).then((result) => callback(null, result), callback);
+
+      return (key, callback, timeWindow) => {
+        count(key, timeWindow).then((result) => callback(null, result), callback);
       };
     }
   };
 }
 
-/** Names the counts of a route, a group or the whole plugin, alike on all nodes. */
+function rejectUnsupported(settings: PluginSettings): void {
+  for (const field of ["continueExceeding", "exponentialBackoff"] as const) {
+    if (!settings[field]) continue;
+    const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
+    throw optionError(field, "left out with this store", true, remedy);
+  }
+}
+
+/** Returns the name for the counts of a group, the whole plugin or a route. It is the same on all nodes. */
 function buildScope({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
-  const [limit, window] = [max, timeWindow].map((value) =>
-    typeof value === "number" ? value : "",
-  );
+  // Either may be a function, which has no stable name.
+  const limit = typeof max === "number" ? max : "";
+  const window = typeof timeWindow === "number" ? timeWindow : "";
+
   if (groupId) return `group ${window} ${groupId}`;
   if (routeInfo === undefined) return "global";
-  // A limiter from rateLimit() has no name, so only its numbers can separate it from the others.
+
+  // A limiter from the plugin's rateLimit() has no name, so only its numbers can separate it from the others.
   if (routeInfo.url === undefined) return `custom ${limit}/${window}`;
+
   const methods = [routeInfo.method].flat();
-  return `${methods.includes("GET") || methods.includes("HEAD") ? "GET" : methods} ${routeInfo.url}`;
+  const isRead = methods.includes("GET") || methods.includes("HEAD");
+  return `${isRead ? "GET" : methods.join(",")} ${routeInfo.url}`;
+}
+
+/** Warns if two limiters get the same scope by accident. A route's scope is unique, and a group shares on purpose. */
+function claimCounts(
+  counter: Counter,
+  { routeInfo, groupId }: PluginSettings,
+  scope: string,
+): void {
+  if (routeInfo === undefined) {
+    counter.claims.claim();
+  } else if (routeInfo.url === undefined && !groupId) {
+    counter.claims.claim(scope, "Give each call of rateLimit() or createRateLimit() a groupId.");
+  }
 }

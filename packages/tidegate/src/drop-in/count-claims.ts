@@ -1,0 +1,89 @@
+// Detects limiters of another library that would share their counts by accident. If a login limiter and an API limiter
+// use the same store and prefix, each counts the other's hits. So every drop-in store claims the name of its counts in
+// a registry of this process, and a second claim to a name is reported.
+
+import { optionError } from "../options/options.ts";
+import { getOrCreate } from "../platform/collections.ts";
+import { identityOf, type Store, unwrapStore } from "../ports/handles.ts";
+import { isDevServer } from "../runtime/host.ts";
+import { emitWarning } from "../runtime/warnings.ts";
+import type { DropInSettings } from "./options.ts";
+
+/** The latest claim to each name. */
+type Registry = Map<string, { readonly owner: CountClaims; readonly isReported: boolean }>;
+
+const MAX_CLAIMS = 1_000;
+
+/** Two objects for the same Redis have the same counts, so all shared stores use one registry. */
+const sharedRegistry: Registry = new Map();
+/** Each store in memory has counts of its own. */
+const registryByMemoryStore = new WeakMap<Store, Registry>();
+
+/** The claims of one drop-in store. */
+export class CountClaims {
+  readonly #library: string;
+  readonly #settings: DropInSettings;
+
+  constructor(library: string, settings: DropInSettings) {
+    this.#library = library;
+    this.#settings = settings;
+  }
+
+  /**
+   * For counts that have no name at all. They need a store in memory that this library does not use yet, because on a
+   * shared store, we could not see a conflict with another process.
+   * @param givenPrefix the option as the application wrote it, for the error.
+   */
+  requireUnusedStore(givenPrefix: string | undefined): void {
+    if (unwrapStore(this.#settings.store).isShared || this.#registry.has(this.#library)) {
+      const remedy = `without one, all limiters of ${this.#library} on this store would share their counts`;
+      throw optionError("prefix", 'a name such as "login"', givenPrefix, remedy);
+    }
+  }
+
+  /** Makes `requireUnusedStore` fail for later drop-in stores. */
+  claimWholeStore(): void {
+    this.#registry.set(this.#library, { owner: this, isReported: false });
+  }
+
+  /**
+   * Registers a limiter of the other library. Warns once if another limiter in this process uses the same counts.
+   * @param scope separates limiters that use this same drop-in store.
+   */
+  claim(scope = "", remedy = "Give each a store with its own prefix."): void {
+    const { store, prefix } = this.#settings;
+    const registry = this.#registry;
+    const name = JSON.stringify([identityOf(store), this.#library, prefix, scope]);
+
+    const earlier = registry.get(name);
+    const isConflict = earlier !== undefined && !this.#isReloadOf(earlier.owner);
+    if (earlier !== undefined || registry.size < MAX_CLAIMS) {
+      registry.set(name, { owner: this, isReported: isConflict });
+    }
+
+    if (isConflict && !earlier.isReported) {
+      const message = `Two limiters of ${this.#library} have the prefix "${prefix}", and share their counts. ${remedy}`;
+      emitWarning({ code: "TIDEGATE_SHARED_COUNTS", message });
+    }
+  }
+
+  releaseAll(): void {
+    const registry = this.#registry;
+    for (const [name, { owner }] of registry) {
+      if (owner === this) registry.delete(name);
+    }
+  }
+
+  /** A dev server runs the application's code again after each edit. The new store then has the same `singleton`. */
+  #isReloadOf(earlier: CountClaims): boolean {
+    const { singleton } = this.#settings;
+    if (earlier === this || !singleton) return false;
+    return earlier.#settings.singleton === singleton && isDevServer();
+  }
+
+  get #registry(): Registry {
+    const { store } = this.#settings;
+    if (unwrapStore(store).isShared) return sharedRegistry;
+    return getOrCreate(registryByMemoryStore, store, () => new Map());
+  }
+}
