@@ -8,4 +8,4 @@ export { limitRequests, withRateLimit } from "./middleware/fetch.ts";
 export type { AnyFetch } from "./outgoing/fetch-arguments.ts";
 export { limitFetch } from "./outgoing/limit-fetch.ts";
 export type { LimitFetchOptions } from "./outgoing/options.ts";
-export type { ApiQuota } from "./outgoing/pauses/quota-headers.ts";
+export type { ApiQuota } from "./outgoing/pauses/stated-quota.ts";

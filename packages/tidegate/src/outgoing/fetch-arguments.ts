@@ -6,34 +6,47 @@ export type FetchArguments = Parameters<typeof fetch>;
 // biome-ignore lint/suspicious/noExplicitAny: each library has its own types for a request.
 export type AnyFetch = (input: any, init?: any) => Promise<Pick<Response, "status" | "ok">>;
 
-/** `fetch` reads its arguments at once, so a caller may change them for its next call while this one waits. */
+/**
+ * Copies the mutable parts of the arguments. The real `fetch` reads them at once, so a caller may reuse and change them
+ * for its next call while this one still waits for its turn.
+ */
 export function copyFetchArguments(
   input: FetchArguments[0],
   init?: FetchArguments[1],
 ): FetchArguments {
   const target = input instanceof URL ? new URL(input) : input;
-  // The fields of a Request are getters, which a copy would lose.
+
+  // `init` may be a Request, whose fields are getters that a copy would lose. So copy only plain objects.
   if (!init || Object.getPrototypeOf(init) !== Object.prototype) return [target, init];
+
   const { headers, body } = init;
   const copy = { ...init };
-  if (headers) copy.headers = Symbol.iterator in headers ? new Headers(headers) : { ...headers };
-  if (body instanceof URLSearchParams) copy.body = new URLSearchParams(body);
+  if (headers) {
+    copy.headers = Symbol.iterator in headers ? new Headers(headers) : { ...headers };
+  }
+  if (body instanceof URLSearchParams) {
+    copy.body = new URLSearchParams(body);
+  }
   return [target, copy];
 }
 
-/** Merges the arguments as `fetch` does, without using up the body. */
+/** Merges the arguments as `fetch` does: `init` overrides the fields of a Request. It does not use up the body. */
 export function mergeFetchArguments(input: FetchArguments[0], init: FetchArguments[1]) {
-  const given = typeof input === "object" && "url" in input ? input : undefined;
+  // Not `instanceof`, because libraries have Request classes of their own.
+  const request = typeof input === "object" && "url" in input ? input : undefined;
+
+  // Only undefined falls back to the Request: `signal: null` removes its signal.
   const {
-    method = given?.method ?? "GET",
-    headers = given?.headers ?? {},
-    signal = given?.signal,
+    method = request?.method ?? "GET",
+    headers = request?.headers ?? {},
+    signal = request?.signal,
   } = init ?? {};
+
   return {
-    url: given?.url ?? String(input),
+    url: request?.url ?? String(input),
     method,
     headers,
-    body: init?.body ?? given?.body,
+    body: init?.body ?? request?.body,
     signal: signal ?? undefined,
   };
 }

@@ -5,7 +5,7 @@ import { type ByRequest, validateFunction } from "../middleware/core/options/opt
 import { optionError, validateNumber, validateOptions, validatePort } from "../options/options.ts";
 import type { Warning } from "../runtime/warnings.ts";
 import type { AnyFetch } from "./fetch-arguments.ts";
-import type { ApiQuota } from "./pauses/quota-headers.ts";
+import type { ApiQuota } from "./pauses/stated-quota.ts";
 
 /** Options of `limitFetch`. A function receives a copy of the request, which has the body only if that is a string. */
 export interface LimitFetchOptions<Name extends string = string> {
@@ -37,7 +37,7 @@ export interface LimitFetchOptions<Name extends string = string> {
   readonly onWarning?: (warning: Warning) => void;
 }
 
-const VALUES = [
+const VALUE_OPTIONS = [
   "limiter",
   "policy",
   "key",
@@ -48,19 +48,27 @@ const VALUES = [
   "deniedStatus",
   "readTimeout",
 ];
-const FUNCTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const;
+const FUNCTION_OPTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const;
 
 /** Durations are validated when they are read. */
 export function validateFetchOptions(options: LimitFetchOptions): void {
-  validateOptions("limitFetch", options, [...VALUES, ...FUNCTIONS]);
+  validateOptions("limitFetch", options, [...VALUE_OPTIONS, ...FUNCTION_OPTIONS]);
   const { limiter, policy, key, retries = 0, deniedStatus = 429 } = options;
   validatePort("limiter", limiter ?? null, "schedule");
-  if (typeof key !== "function" && (typeof key !== "string" || key === ""))
+
+  const isValidKey = typeof key === "function" || (typeof key === "string" && key !== "");
+  if (!isValidKey) {
     throw optionError("key", 'a string such as "our-account", or a function of the request', key);
-  // Only with a key does the defaultPolicy apply. It must not hide a misspelled name.
-  if (typeof policy !== "function")
-    limiter.describe(policy!, policy === undefined ? "any" : undefined);
+  }
+
+  // describe() throws if a policy does not exist, but falls back to the limiter's `defaultPolicy` if it gets a key. So
+  // pass a key only if no policy is named: the default must not hide a misspelled name.
+  if (typeof policy !== "function") {
+    const anyKey = policy === undefined ? "any" : undefined;
+    limiter.describe(policy!, anyKey);
+  }
+
   validateNumber("retries", retries, { min: 0, max: 10, whole: true });
   validateNumber("deniedStatus", deniedStatus, { min: 400, max: 599, whole: true });
-  for (const name of FUNCTIONS) validateFunction(name, options[name]);
+  for (const name of FUNCTION_OPTIONS) validateFunction(name, options[name]);
 }

@@ -1,83 +1,112 @@
-// Passes a stream on unchanged, and ends its turn however the stream ends. It reads ahead, because a caller may leave
-// without any sign: it needs only the status, or drops a model's answer that the provider still sends and bills.
+// Passes the body of a response on unchanged, and reports its end, so that the call can release its permit and be
+// charged. That must work even if the caller never reads the body: it may need only the status, or drop a model's
+// answer that the provider still bills. So we read ahead into a buffer, and give up if that stays full for too long.
 
 import { systemTimer } from "../runtime/system.ts";
 
-/** The most that is read ahead, in bytes. Beyond that, the provider waits for the reader. */
-const AHEAD_BYTES = 2 ** 20;
+/** The size of the buffer. Once it is full, the server has to wait for the caller. */
+const READ_AHEAD_BYTES = 2 ** 20;
 
-export interface Watcher<Chunk> {
+export interface StreamWatcher<Chunk> {
   readonly signal: AbortSignal | undefined;
+  /** How long the buffer may stay full before the stream is cancelled. */
   readonly timeoutMs: number;
-  size(chunk: Chunk): number;
+  /** Returns the bytes that a chunk takes in the buffer. */
+  sizeOf(chunk: Chunk): number;
   /** Receives each chunk, and undefined after the last. Must not throw. */
-  see?(chunk?: Chunk): void;
-  /** May be called several times. Must not reject. */
-  end(isComplete: boolean): Promise<void>;
+  onChunk?(chunk?: Chunk): void;
+  /** May be called several times. Must not reject. The caller sees the end of the stream only after this resolves. */
+  onEnd(isComplete: boolean): Promise<void>;
 }
 
-export const isWebStream = (body: unknown): boolean => "getReader" in Object(body);
-
-/** Returns a response with another body, and with the fields that the constructor of Response cannot set. */
-export function withBody(response: Response, body: ReadableStream<Uint8Array>): Response {
-  const fields = (["status", "statusText", "ok", "url", "redirected", "type"] as const).map(
-    (name) => [name, { value: response[name] }],
-  );
-  const complete = (copy: Response): Response =>
-    Object.defineProperties(copy, {
-      ...Object.fromEntries(fields),
-      clone: { value: () => complete(Response.prototype.clone.call(copy)), writable: true },
-    });
-  // A server may send a status that the constructor rejects.
-  const init = { status: Math.min(response.status, 599), headers: response.headers };
-  return complete(new Response(body, init));
-}
-
-export function watch<Chunk>(
+/** Returns a stream with the same chunks as `source`. */
+export function watchStream<Chunk>(
   source: ReadableStream<Chunk>,
-  watcher: Watcher<Chunk>,
+  watcher: StreamWatcher<Chunk>,
 ): ReadableStream<Chunk> {
   const { signal, timeoutMs } = watcher;
   const reader = source.getReader();
   let output: ReadableStreamDefaultController<Chunk>;
   let isOver = false;
   let cancelTimeout = () => {};
-  const end = (isComplete: boolean, reason?: unknown) => {
-    isOver = true;
-    cancelTimeout();
-    signal?.removeEventListener("abort", abort);
-    reader.cancel(reason).catch(() => undefined);
-    return watcher.end(isComplete);
-  };
-  const stop = (reason: unknown) => end(false, reason).then(() => output.error(reason));
-  const abort = () => stop(signal!.reason);
-  const timeOut = () =>
-    stop(new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
 
+  function start(controller: typeof output): void {
+    output = controller;
+    if (signal?.aborted) {
+      onAbort();
+    } else {
+      signal?.addEventListener("abort", onAbort);
+    }
+  }
+
+  /** The stream calls this whenever its buffer has room. */
   async function pull(): Promise<void> {
     cancelTimeout();
     const next = await reader.read().catch((error: unknown) => ({ error }));
+
     if ("error" in next) {
-      await end(false);
-      // An error discards the chunks that were read ahead, so it waits until the caller has them.
-      if (output.desiredSize === AHEAD_BYTES) output.error(next.error);
+      await end({ isComplete: false });
+      // An error would discard the buffer. Until the caller has emptied it, each further pull gets this error again.
+      const isBufferEmpty = output.desiredSize === READ_AHEAD_BYTES;
+      if (isBufferEmpty) output.error(next.error);
       return;
     }
+
+    // The stream was cancelled or aborted during the read.
     if (isOver) return;
-    watcher.see?.(next.value);
-    if (next.done) return end(true).then(() => output.close());
+
+    watcher.onChunk?.(next.value);
+    if (next.done) return end({ isComplete: true }).then(() => output.close());
+
     output.enqueue(next.value);
-    if (output.desiredSize! <= 0) cancelTimeout = systemTimer.after(timeoutMs, timeOut);
+    const isBufferFull = output.desiredSize! <= 0;
+    if (isBufferFull) cancelTimeout = systemTimer.after(timeoutMs, onTimeout);
   }
 
-  const start = (controller: typeof output) => {
-    output = controller;
-    if (signal?.aborted) void abort();
-    else signal?.addEventListener("abort", abort);
-  };
-  const cancel = (reason: unknown) => end(false, reason);
+  function onAbort(): void {
+    fail(signal?.reason);
+  }
+
+  function onTimeout(): void {
+    fail(new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
+  }
+
+  function fail(reason: unknown): void {
+    void end({ isComplete: false, reason }).then(() => output.error(reason));
+  }
+
+  function end({ isComplete, reason }: { isComplete: boolean; reason?: unknown }): Promise<void> {
+    isOver = true;
+    cancelTimeout();
+    signal?.removeEventListener("abort", onAbort);
+    reader.cancel(reason).catch(() => undefined);
+    return watcher.onEnd(isComplete);
+  }
+
   return new ReadableStream(
-    { start, pull, cancel },
-    { highWaterMark: AHEAD_BYTES, size: watcher.size },
+    { start, pull, cancel: (reason) => end({ isComplete: false, reason }) },
+    { highWaterMark: READ_AHEAD_BYTES, size: watcher.sizeOf },
   );
+}
+
+/** Whether a body is a standard ReadableStream. That of node-fetch is a stream of Node instead. */
+export function isWebStream(body: unknown): boolean {
+  return "getReader" in Object(body);
+}
+
+/** The fields that the constructor of Response cannot set, or not to every value that a server may send. */
+const COPIED_FIELDS = ["status", "statusText", "ok", "url", "redirected", "type"] as const;
+const MAX_CONSTRUCTOR_STATUS = 599;
+
+/** Returns a response that looks like the original, and so do its clones, but has another body. */
+export function withBody(original: Response, body: ReadableStream<Uint8Array>): Response {
+  const fields = Object.fromEntries(COPIED_FIELDS.map((name) => [name, { value: original[name] }]));
+
+  function withFields(copy: Response): Response {
+    const clone = () => withFields(Response.prototype.clone.call(copy));
+    return Object.defineProperties(copy, { ...fields, clone: { value: clone, writable: true } });
+  }
+
+  const status = Math.min(original.status, MAX_CONSTRUCTOR_STATUS);
+  return withFields(new Response(body, { status, headers: original.headers }));
 }

@@ -1,13 +1,15 @@
-// The adapter for the Vercel AI SDK.
+// A budget for calls to language models, as a middleware of the Vercel AI SDK. It reserves an estimate before each
+// call, and settles it with the usage in the SDK's result or stream.
 
 import type { ResponseHead } from "../pauses/quota-headers.ts";
-import { textsOf } from "./apis/apis.ts";
-import { anthropicTokens, openAiTokens } from "./apis/usage-formats.ts";
-import { Budget, type Turn } from "./budget.ts";
-import { DeniedCall, type Failure } from "./denied-call.ts";
+import { readSdkPart } from "./apis/ai-sdk-reader.ts";
+import { Budget } from "./budget.ts";
+import type { Turn } from "./budgeted-call.ts";
+import { DeniedCall } from "./denied-call.ts";
+import { countOf, type Json } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
-import type { UsageReport } from "./token-meter.ts";
-import { countOf, type Json, listOf, type Tokens } from "./tokens.ts";
+import type { Failure } from "./provider-failure.ts";
+import type { ModelRequest } from "./token-meter.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
 export interface AiSdkCall {
@@ -40,93 +42,76 @@ export function limitLanguageModel<Name extends string>(
   options: BudgetOptions<Name>,
 ): LanguageModelLimit {
   const budget = new Budget("limitLanguageModel", options);
+
   return {
     specificationVersion: "v4",
+
     wrapGenerate: (call) =>
-      inTurn(budget, call, false, async (turn) => {
+      sendWithBudget(budget, call, { isStream: false }, async (turn) => {
         const result = await call.doGenerate();
-        await turn.follow(responseOf(result));
-        turn.record(result, readPart);
+        await turn.pauseIfAsked(responseOf(result));
+
+        turn.record(result, readSdkPart);
         await turn.end(true);
         return result;
       }),
+
     wrapStream: (call) =>
-      inTurn(budget, call, true, async (turn) => {
+      sendWithBudget(budget, call, { isStream: true }, async (turn) => {
         const result = await call.doStream();
-        await turn.follow(responseOf(result));
-        const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
-        const stream = turn.watch(result.stream, size, (part = {}) => turn.record(part, readPart));
+        await turn.pauseIfAsked(responseOf(result));
+
+        const stream = turn.endWithStream<Json>(result.stream, {
+          sizeOf: (part) => PART_BYTES + (part.delta?.length ?? 0),
+          onChunk: (part = {}) => turn.record(part, readSdkPart),
+        });
         return { ...result, stream };
       }),
   };
 }
 
-async function inTurn<Result>(
+/**
+ * Reserves the estimate of a call, and runs `send` if the budget allows it.
+ * @param send must end the turn, which settles the cost, unless it rejects.
+ */
+async function sendWithBudget<Result>(
   budget: Budget,
-  { params, model }: AiSdkCall,
-  isStream: boolean,
+  call: AiSdkCall,
+  { isStream }: { isStream: boolean },
   send: (turn: Turn) => Promise<Result>,
 ): Promise<Result> {
-  const { prompt, tools, responseFormat, maxOutputTokens, abortSignal, headers } = params as Json;
-  const given = Object.entries<string>(headers ?? {}).filter(([, value]) => value !== undefined);
-  const turn = await budget.open({
-    call: { model: model.modelId, body: params as Json, headers: new Headers(given) },
-    prompt: [prompt, tools, responseFormat],
-    bound: countOf(maxOutputTokens) || undefined,
-    answers: 1,
-    isStream,
-    signal: abortSignal,
-  });
+  const turn = await budget.open({ ...readRequest(call), isStream });
   if (turn instanceof DeniedCall) throw turn;
+
   return send(turn).catch(async (error: Failure) => {
-    // A denial of another budget, around the same model, is not the provider's.
-    if (error?.statusCode !== undefined && !(error instanceof DeniedCall))
-      await turn.follow({ status: error.statusCode, headers: new Headers(error.responseHeaders) });
+    // A DeniedCall has a status too, but it comes from another budget around the same model, and not from the provider.
+    if (error?.statusCode !== undefined && !(error instanceof DeniedCall)) {
+      await turn.pauseIfAsked({
+        status: error.statusCode,
+        headers: new Headers(error.responseHeaders),
+      });
+    }
+
     await turn.end(false, error);
     throw error;
   });
 }
 
+function readRequest({ params, model }: AiSdkCall): Omit<ModelRequest, "isStream"> {
+  const body: Json = params;
+  const headers = Object.entries<string>(body.headers ?? {}).filter(
+    ([, value]) => value !== undefined,
+  );
+  return {
+    call: { model: model.modelId, body, headers: new Headers(headers) },
+    prompt: [body.prompt, body.tools, body.responseFormat],
+    maxOutput: countOf(body.maxOutputTokens) || undefined,
+    answers: 1,
+    signal: body.abortSignal,
+  };
+}
+
+/** The SDK shows no status for a successful call, but it has the provider's headers. */
 function responseOf({ response }: Json): ResponseHead {
   return { status: 200, headers: new Headers(response?.headers) };
-}
-
-/** Reads a part of a stream, or the result of a call without one. */
-function readPart({
-  delta,
-  content,
-  error,
-  usage,
-  finishReason,
-  modelId,
-  response,
-}: Json): UsageReport {
-  if (usage === undefined) return { text: delta, error, model: modelId };
-  const hasFailed = ["error", "interrupted"].includes(finishReason?.unified);
-  return {
-    text: textsOf(content),
-    model: response?.modelId,
-    usage: readTokens(usage),
-    // The Responses API reports a usage only at its end.
-    isFinal: !hasFailed || usage.raw?.input_tokens_details !== undefined,
-    // The SDK also ends a cut stream with a reason, but the provider has sent none. A result with content is whole.
-    finishReason:
-      !hasFailed && (finishReason?.raw || textsOf(content)) ? finishReason?.unified : undefined,
-  };
-}
-
-/** The SDK's numbers lack the lifetime of cache writes, an advisor's tokens, sound, and some servers' reasoning. */
-function readTokens({ inputTokens, outputTokens, raw }: Json): Tokens {
-  if (raw?.cache_creation || raw?.iterations) return anthropicTokens(raw);
-  if (raw?.prompt_tokens !== undefined) return openAiTokens(raw);
-  const audioOf = (ofGoogle: Json) =>
-    countOf(listOf(ofGoogle).find(({ modality }) => modality === "AUDIO")?.tokenCount);
-  return {
-    input: countOf(inputTokens?.total),
-    output: countOf(outputTokens?.total),
-    cacheRead: countOf(inputTokens?.cacheRead),
-    cacheWrite: countOf(inputTokens?.cacheWrite),
-    audioInput: audioOf(raw?.promptTokensDetails),
-    audioOutput: audioOf(raw?.candidatesTokensDetails),
-  };
 }

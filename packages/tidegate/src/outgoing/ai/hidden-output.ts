@@ -1,12 +1,14 @@
-// Tells whether a call may be billed for output that does not arrive as text.
+// A model may be billed for output that never arrives as text, such as its reasoning. If a server then reports no
+// usage, counting the text would charge far too little. This file recognises such calls.
 
-import { type Json, listOf } from "./tokens.ts";
+import { isObject, type Json, objectsIn } from "./json.ts";
 
 /** Families whose providers keep the reasoning to themselves. Open models send theirs. */
 const HIDING_MODEL = /\b(?:o\d|gpt-(?![34]|oss)|gemini|grok|claude)/i;
-/** Reasoning, whose text may be only a summary; answers that are dropped; sound. */
-const HIDING_FIELD = /^(?:reasoning|think|best_of|prediction|audio)/;
-const OFF = [undefined, null, false, "none", "disabled", "provider-default"];
+
+/** Settings for reasoning, whose text may be only a summary; for answers that are dropped; and for sound. */
+const HIDING_SETTING = /^(?:reasoning|think|best_of|prediction|audio)/;
+const OFF_VALUES = [undefined, null, false, "none", "disabled", "provider-default"];
 
 /**
  * @param body a request, or the `params` of the AI SDK.
@@ -14,13 +16,21 @@ const OFF = [undefined, null, false, "none", "disabled", "provider-default"];
  */
 export function mayHideOutput(body: Json, models: unknown[]): boolean {
   if (models.some((model) => typeof model === "string" && HIDING_MODEL.test(model))) return true;
-  const { providerOptions } = body;
-  const ofProviders =
-    Object(providerOptions) === providerOptions ? Object.values(providerOptions) : [];
-  return listOf([body, ...ofProviders])
-    .flatMap((settings) => Object.entries<Json>(settings))
-    .some(
-      ([name, value]) =>
-        HIDING_FIELD.test(name) && !OFF.includes(value?.effort ?? value?.type ?? value),
-    );
+
+  // The AI SDK has further settings for each provider, as in `providerOptions: { openai: { reasoningEffort } }`.
+  const providerSettings = isObject(body.providerOptions)
+    ? Object.values(body.providerOptions)
+    : [];
+  return objectsIn([body, ...providerSettings]).some(enablesHiddenOutput);
+}
+
+function enablesHiddenOutput(settings: Json): boolean {
+  return Object.entries(settings).some(
+    ([name, value]) => HIDING_SETTING.test(name) && !isOff(value),
+  );
+}
+
+/** A setting is a plain value, or an object such as `{ effort: "none" }` or `{ type: "disabled" }`. */
+function isOff(setting: Json): boolean {
+  return OFF_VALUES.includes(setting?.effort ?? setting?.type ?? setting);
 }

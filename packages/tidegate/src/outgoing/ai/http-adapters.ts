@@ -1,14 +1,19 @@
-// The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
+// Budgets for calls to language models at the level of HTTP: a `fetch`, and a middleware for Anthropic's client. Both
+// recognise the API by its path, reserve an estimate, and read the actual usage while the response passes through.
 
 import { validateFunction } from "../../middleware/core/options/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { isWebStream, withBody } from "../watch-stream.ts";
-import { APIS, type Api, FREE_PATH, readOutputSettings } from "./apis/apis.ts";
+import { APIS, type Api, FREE_PATH, OLLAMA_PATH, readOutputSettings } from "./apis/apis.ts";
+import { EventParser } from "./apis/event-parser.ts";
 import { Budget } from "./budget.ts";
-import { DeniedCall, type Failure } from "./denied-call.ts";
+import type { Turn } from "./budgeted-call.ts";
+import { DeniedCall } from "./denied-call.ts";
+import { type Json, parseObject } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
-import type { Json } from "./tokens.ts";
+import type { Failure } from "./provider-failure.ts";
+import type { UsageReport } from "./response-tally.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
@@ -31,9 +36,13 @@ export interface AnthropicRequest {
   readonly signal?: AbortSignal | null | undefined;
 }
 
-/** The longest event, or body without events, that is parsed. The usage in a longer one counts as missing. */
-const MAX_EVENT_LENGTH = 2 ** 24;
-const DONE = "[DONE]";
+/** An HTTP request that has not been sent yet. */
+interface HttpCall {
+  readonly request: Omit<AnthropicRequest, "body">;
+  /** Returns the body, or a promise of it. It is called only for requests that are counted. */
+  readonly readBody: () => unknown;
+  readonly send: () => Promise<Response>;
+}
 
 /**
  * Creates a `fetch` with a budget: it counts the tokens of Chat Completions, Responses, embeddings, Anthropic's
@@ -46,22 +55,25 @@ const DONE = "[DONE]";
 export function limitModelFetch<Name extends string>(
   options: ModelFetchOptions<Name>,
 ): typeof fetch {
-  const exchange = createExchange("limitModelFetch", options, ["fetch"]);
+  const sendWithBudget = createSender("limitModelFetch", options, ["fetch"]);
   validateFunction("fetch", options.fetch);
   const send = (options.fetch ?? fetch) as typeof fetch;
+
   return async (...given) => {
     const [input, init] = copyFetchArguments(...given);
-    const { body, headers, ...target } = mergeFetchArguments(input, init);
-    const request = { ...target, headers: new Headers(headers) };
-    let sent: Parameters<typeof fetch> = [input, init];
+    const { url, method, signal, headers, body } = mergeFetchArguments(input, init);
+    const request = { url, method, signal, headers: new Headers(headers) };
+
+    let sendArguments: Parameters<typeof fetch> = [input, init];
     const readBody = () => {
       if (typeof body === "string") return body;
-      // Other bodies can be read only once.
-      const whole = new Request(input, init);
-      sent = [whole, { ...init, body: null }];
-      return whole.clone().text();
+
+      // Other bodies can be read only once. So move the body into a Request, read a clone, and send the original.
+      const withItsBody = new Request(input, init);
+      sendArguments = [withItsBody, { ...init, body: null }];
+      return withItsBody.clone().text();
     };
-    return exchange(request, readBody, () => send(...sent));
+    return sendWithBudget({ request, readBody, send: () => send(...sendArguments) });
   };
 }
 
@@ -79,32 +91,41 @@ export function limitAnthropic<Name extends string>(
   request: Sent,
   next: (request: Sent) => Promise<Response>,
 ) => Promise<Response> {
-  const exchange = createExchange("limitAnthropic", options);
+  const sendWithBudget = createSender("limitAnthropic", options);
   return (request, next) =>
-    exchange(
-      request,
-      () => request.body,
-      () => next(request),
-    );
+    sendWithBudget({ request, readBody: () => request.body, send: () => next(request) });
 }
 
-function createExchange(owner: string, options: HttpBudgetOptions, extraOptions: string[] = []) {
+/** Creates a function that counts a request if it runs a model through a known API, and else passes or rejects it. */
+function createSender(
+  owner: string,
+  options: HttpBudgetOptions,
+  extraOptions: string[] = [],
+): (call: HttpCall) => Promise<Response> {
   const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
   const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
-  return async (
-    request: AnthropicRequest,
-    readBody: () => unknown,
-    send: () => Promise<Response>,
-  ) => {
+
+  return async (call) => {
+    const { request, readBody, send } = call;
     if (request.method?.toUpperCase() !== "POST") return send();
+
+    // The base only lets a relative URL be parsed.
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
     const api = APIS.find((candidate) => candidate.path.test(path));
-    if (api !== undefined) return sendCounted(budget, api, request, parse(await readBody()), send);
+    if (api !== undefined) {
+      const body = parseObject(await readBody());
+      return sendCounted(budget, api, call, body);
+    }
     if (FREE_PATH.test(path)) return send();
+
     const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
-    if (otherPaths === "reject")
-      return new DeniedCall(400, notCounted, null).toResponse(/\/api\/\w+$/.test(path));
-    budget.warn("TIDEGATE_NOT_COUNTED", `${notCounted} To reject it, set otherPaths: "reject".`);
+    if (otherPaths === "reject") {
+      return new DeniedCall(400, notCounted, null).toResponse(OLLAMA_PATH.test(path));
+    }
+    budget.reporter.warn(
+      "TIDEGATE_NOT_COUNTED",
+      `${notCounted} To reject it, set otherPaths: "reject".`,
+    );
     return send();
   };
 }
@@ -112,79 +133,69 @@ function createExchange(owner: string, options: HttpBudgetOptions, extraOptions:
 async function sendCounted(
   budget: Budget,
   api: Api,
-  request: AnthropicRequest,
+  { request, send }: HttpCall,
   body: Json,
-  send: () => Promise<Response>,
 ): Promise<Response> {
-  if (body === undefined)
+  if (body === undefined) {
     return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
-  const signal = request.signal ?? undefined;
+  }
+
   const model = typeof body.model === "string" ? body.model : "";
-  const call = { model, body, headers: request.headers };
-  const output = readOutputSettings(api, body);
-  const turn = await budget.open({ call, prompt: body, ...output, signal });
+  const outputSettings = readOutputSettings(api, body);
+  const turn = await budget.open({
+    call: { model, body, headers: request.headers },
+    prompt: body,
+    ...outputSettings,
+    signal: request.signal ?? undefined,
+  });
   if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
+
   try {
     const response = withWebBody(await send());
-    await turn.follow(response);
+    await turn.pauseIfAsked(response);
+
     if (!response.ok || response.body === null) {
+      // An error may quote the model's output, which is then charged.
       const responseBody = await response.clone().text().catch(String);
       await turn.end(false, { statusCode: response.status, responseBody });
       return response;
     }
-    const read = api.reader(body);
-    const type = response.headers.get("content-type");
-    const isStream = type === null ? output.isStream : /event-stream|ndjson/.test(type);
-    const see = createEventReader(isStream, (event) =>
-      // OpenAI's client cancels the stream at this mark, which must not look like an abort.
-      event === DONE ? turn.end(true) : turn.record(event, read),
+
+    const contentType = response.headers.get("content-type");
+    const isStream =
+      contentType === null ? outputSettings.isStream : /event-stream|ndjson/.test(contentType);
+    return withBody(
+      response,
+      meterBody(response.body, turn, { isStream, read: api.createReader(body) }),
     );
-    const watched = turn.watch<Uint8Array>(response.body, (chunk) => chunk.length, see);
-    return withBody(response, watched);
   } catch (error) {
     await turn.end(false, error as Failure);
     throw error;
   }
 }
 
-/** The body of node-fetch is a stream of Node, which the constructor of Response converts. */
+/** Returns a copy of a body. Its events are recorded as they pass through, and its end settles the call's cost. */
+function meterBody(
+  body: ReadableStream<Uint8Array>,
+  turn: Turn,
+  { isStream, read }: { isStream: boolean; read: (event: Json) => UsageReport },
+): ReadableStream<Uint8Array> {
+  const parser = new EventParser(
+    { isStream },
+    {
+      onEvent: (event) => turn.record(event, read),
+      // OpenAI's client cancels the stream at its last line, which must not look like an abort.
+      onDone: () => turn.end(true),
+    },
+  );
+  return turn.endWithStream(body, {
+    sizeOf: (chunk) => chunk.length,
+    onChunk: (chunk) => parser.push(chunk),
+  });
+}
+
+/** The body of node-fetch is a stream of Node, which the constructor of Response converts to a standard one. */
 function withWebBody(response: Response): Response {
   const { body } = response;
   return !body || isWebStream(body) ? response : withBody(response, body);
-}
-
-/** Returns a function for the chunks of a body; without a chunk, the body is over. A stream has an event a line. */
-function createEventReader(
-  isStream: boolean,
-  onEvent: (event: Json) => void,
-): (chunk?: Uint8Array) => void {
-  const decoder = new TextDecoder();
-  /** The unfinished line; undefined if it is too long. */
-  let line: string | undefined = "";
-  const finish = () => {
-    const data = isStream ? line?.replace(/^data:/, "").trim() : line;
-    const event = data === DONE ? DONE : parse(data);
-    line = "";
-    if (event !== undefined) onEvent(event);
-  };
-  return (chunk) => {
-    if (chunk === undefined) return finish();
-    const text = decoder.decode(chunk, { stream: true });
-    for (const [index, piece] of (isStream ? text.split(/[\r\n]/) : [text]).entries()) {
-      if (index > 0) finish();
-      line =
-        line === undefined || line.length + piece.length > MAX_EVENT_LENGTH
-          ? undefined
-          : line + piece;
-    }
-  };
-}
-
-/** Returns the object in a JSON text; undefined for anything else. */
-function parse(text: unknown): Json {
-  try {
-    return typeof text === "string" && /^\s*\{/.test(text) ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
-  }
 }

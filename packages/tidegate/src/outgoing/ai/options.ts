@@ -1,4 +1,4 @@
-// The options of all three adapters.
+// The options of a budget for calls to language models, and their validation. All adapters share them.
 
 import type { KeyRequest, Limiter, PolicyDescription } from "../../limiter.ts";
 import { type ByRequest, validateFunction } from "../../middleware/core/options/options.ts";
@@ -91,8 +91,8 @@ export interface BudgetOptions<Name extends string = string> {
   readonly onWarning?: (warning: Warning) => void;
 }
 
-const FUNCTIONS = ["countTokens", "onError", "onWarning"];
-const VALUES = [
+const FUNCTION_OPTIONS = ["countTokens", "onError", "onWarning"];
+const VALUE_OPTIONS = [
   "limiter",
   "budgets",
   "provider",
@@ -104,7 +104,7 @@ const VALUES = [
   "readTimeout",
 ];
 const UNITS = ["input", "uncachedInput", "output", "tokens", "microdollars"];
-const KINDS = [
+const TOKEN_KINDS = [
   "input",
   "output",
   "cacheRead",
@@ -114,41 +114,61 @@ const KINDS = [
   "audioOutput",
 ] as const;
 
-/** @param extraOptions names of further options, which the caller validates. */
+/**
+ * Durations are validated later, when they are read.
+ * @param owner the name of the public function, for error messages.
+ * @param extraOptions names of further options, which the caller validates.
+ */
 export function validateBudget(
   owner: string,
   options: BudgetOptions,
   extraOptions: string[] = [],
 ): void {
-  validateOptions(owner, options, [...VALUES, ...FUNCTIONS, ...extraOptions]);
+  validateOptions(owner, options, [...VALUE_OPTIONS, ...FUNCTION_OPTIONS, ...extraOptions]);
   const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1 } = options;
   validatePort("limiter", limiter ?? null, "schedule");
-  const given = [budgets ?? [], provider ?? []].flat();
-  if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
-  for (const budget of given) if (typeof budget !== "function") describeBudget(limiter, budget);
-  for (const [name, value] of Object.entries(options))
-    if (FUNCTIONS.includes(name)) validateFunction(name, value);
-  if (Object(prices) !== prices)
+
+  const allBudgets = [budgets ?? [], provider ?? []].flat();
+  if (allBudgets.length === 0) {
+    throw optionError("budgets", "a policy with a key, or a list", budgets);
+  }
+  for (const budget of allBudgets) {
+    if (typeof budget !== "function") describeBudget(limiter, budget);
+  }
+
+  for (const [name, value] of Object.entries(options)) {
+    if (FUNCTION_OPTIONS.includes(name)) validateFunction(name, value);
+  }
+
+  // A function passes too, and has no entries. Its results are validated at each call.
+  if (Object(prices) !== prices) {
     throw optionError("prices", "an object by model, or a function", prices);
+  }
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
+
   positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
   validateWord("unansweredCost", options.unansweredCost ?? "input", ["input", "estimate"]);
 }
 
-/** Describes the limits of a budget. Throws if one has a unit that model calls do not have. */
+/** Describes the limits of a budget. Throws if its policy is unknown, or has a unit that model calls do not have. */
 export function describeBudget(limiter: Limiter, budget: BudgetKey): PolicyDescription {
-  const described = limiter.describe(budget.policy!, budget.key, budget);
-  for (const { name, unit } of described.limits)
-    if (unit !== undefined && !UNITS.includes(unit)) {
-      const expected = `${joinWords(UNITS)} for the limit ${show(name)} of the budget ${show(budget.policy)}`;
-      throw optionError("unit", expected, unit, didYouMean(unit, UNITS));
-    }
-  return described;
+  const description = limiter.describe(budget.policy!, budget.key, budget);
+
+  for (const { name, unit } of description.limits) {
+    if (unit === undefined || UNITS.includes(unit)) continue;
+    const expected = `${joinWords(UNITS)} for the limit ${show(name)} of the budget ${show(budget.policy)}`;
+    throw optionError("unit", expected, unit, didYouMean(unit, UNITS));
+  }
+  return description;
 }
 
 export function validatePrice(model: string, price: Price): void {
-  validateOptions(["prices", model], price, KINDS);
-  for (const kind of KINDS)
-    if (price[kind] !== undefined || kind === "input" || kind === "output")
+  validateOptions(["prices", model], price, TOKEN_KINDS);
+
+  for (const kind of TOKEN_KINDS) {
+    const isRequired = kind === "input" || kind === "output";
+    if (isRequired || price[kind] !== undefined) {
       validateNumber(["prices", model, kind], price[kind], { min: 0, max: 1_000_000 });
+    }
+  }
 }

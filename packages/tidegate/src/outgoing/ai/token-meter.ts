@@ -1,47 +1,47 @@
-// Measures one call: its estimate, and at the end its tokens. The server's report is held against the
-// output that passed through.
+// Decides how many tokens a call to a language model is charged. Before the call, that is an estimate. Afterwards:
+//
+// - If the model has finished, it is the server's usage. If that is missing or too low, it is the text plus a margin.
+// - If the call was cut off, the estimate stays. Otherwise an abort just before the end would be a discount.
+// - If the provider rejected the call or was not reached, it is free.
 
 import type { MisuseCode } from "../../middleware/core/misuse.ts";
 import { show } from "../../options/problem.ts";
-import { type Failure, isFree, outputIn } from "./denied-call.ts";
 import { mayHideOutput } from "./hidden-output.ts";
+import { objectsIn } from "./json.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
-import { countByCharacters, estimateInput, listOf, type Tokens, WordCounter } from "./tokens.ts";
+import { type Failure, isRejectedOrUnsent, quotedOutput } from "./provider-failure.ts";
+import { ResponseTally, type UsageReport } from "./response-tally.ts";
+import { countByCharacters, estimateInput, type Tokens } from "./tokens.ts";
 
-/** A call with the inputs of its estimate. */
-export interface Asked {
+/** A call with the facts that its estimate needs. */
+export interface ModelRequest {
   readonly call: ModelCall;
+  /** The JSON that counts as input. */
   readonly prompt: unknown;
-  /** The most output of one answer, if the request bounds it. */
-  readonly bound: number | undefined;
+  /** The most tokens of one answer, if the request sets a maximum. */
+  readonly maxOutput: number | undefined;
+  /** The number of answers that it asks for. */
   readonly answers: number;
   readonly isStream: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
-/** The facts in one event of a response. */
-export interface UsageReport {
-  /** New output, if it is a string. */
-  readonly text?: unknown;
-  /** The part of `text` that the model has certainly made. Default: all. */
-  readonly provenText?: string;
-  readonly usage?: Tokens | undefined;
-  /** Whether `usage` is that of the whole call. */
-  readonly isFinal?: boolean;
-  /** Set if an answer has ended properly; "length" if the maximum ended it. */
-  readonly finishReason?: unknown;
-  /** The server's name of the model. The request may have that of a deployment. */
-  readonly model?: unknown;
-  /** The error of an error event. */
-  readonly error?: unknown;
+export interface Ending {
+  /** Whether the response was read to its end. */
+  readonly isComplete: boolean;
+  readonly failure: Failure | undefined;
 }
 
-/** The tokens of a call that has ended. */
-export interface CallTokens {
-  /** Those to charge. */
+export interface MeasuredTokens {
+  /** The tokens to charge. If the usage is unknown, they rest on the estimate. */
   readonly likely: Tokens;
-  /** Those to charge also if the reservation was lowered below them. The rest of `likely` is the estimate. */
+  /** The part of them for which there is evidence. It is charged even if less was reserved. */
   readonly min: Tokens;
+}
+
+interface Discrepancy {
+  readonly code: MisuseCode;
+  readonly message: string;
 }
 
 /**
@@ -50,123 +50,124 @@ export interface CallTokens {
  */
 const MARGIN = 1.5;
 
+const DEFAULT_OUTPUT_TOKENS = 4_096;
+
 export class TokenMeter {
   readonly estimate: Tokens & { readonly input: number; readonly output: number };
-  #usage: Tokens = {};
-  #isFinal = false;
-  /** The output that has arrived, by `countTokens`. */
-  #counted = 0;
-  /** Events with output. Nearly all servers put a token or more into each. */
-  #pieces = 0;
-  readonly #words = new WordCounter();
-  #finishReason: unknown;
-  #model: unknown;
-  #error: unknown;
-  readonly #asked: Asked;
+  readonly #request: ModelRequest;
   readonly #options: BudgetOptions;
-  readonly #count: (text: string) => number;
+  readonly #tally: ResponseTally;
 
-  constructor(asked: Asked, options: BudgetOptions) {
-    this.#asked = asked;
+  constructor(request: ModelRequest, options: BudgetOptions) {
+    const countTokens = options.countTokens ?? countByCharacters;
+    this.#request = request;
     this.#options = options;
-    this.#count = options.countTokens ?? countByCharacters;
-    const output = (asked.bound ?? options.defaultOutputTokens ?? 4_096) * asked.answers;
-    const audioOutput = asked.call.body.audio ? output : 0;
-    this.estimate = { input: estimateInput(asked.prompt, this.#count), output, audioOutput };
+    this.#tally = new ResponseTally(countTokens);
+
+    const perAnswer = request.maxOutput ?? options.defaultOutputTokens ?? DEFAULT_OUTPUT_TOKENS;
+    const output = perAnswer * request.answers;
+    const audioOutput = request.call.body.audio ? output : 0;
+    this.estimate = { input: estimateInput(request.prompt, countTokens), output, audioOutput };
   }
 
+  /** Records one event of the response. */
   record(report: UsageReport): void {
-    const { text, usage } = report;
-    this.#error ??= report.error;
-    this.#model ||= report.model;
-    if (this.#finishReason !== "length")
-      this.#finishReason = report.finishReason ?? this.#finishReason;
-    // Some servers send zeros in place of null.
-    if (usage?.input || usage?.output) {
-      this.#usage = usage;
-      this.#isFinal = report.isFinal === true && usage.output !== undefined;
-    }
-    if (typeof text !== "string" || text === "") return;
-    this.#counted += this.#count(text);
-    this.#pieces += 1;
-    // Without a stream, llama.cpp repeats the start of the answer that the request has supplied.
-    const { messages, input, prompt } = this.#asked.call.body;
-    if (this.#asked.isStream || listOf(messages ?? input ?? prompt).at(-1)?.role !== "assistant")
-      this.#words.add(report.provenText ?? text);
+    // A request may supply the start of the answer. Without a stream, llama.cpp repeats that start in its response.
+    const mayRepeatPrompt = !this.#request.isStream && suppliesStartOfAnswer(this.#request.call);
+    this.#tally.record(report, { mayRepeatPrompt });
   }
 
-  measure(isComplete: boolean, failure: Failure | undefined): CallTokens {
-    const quoted = countByCharacters(outputIn(failure));
-    if (quoted === 0 && isFree(failure)) return { likely: {}, min: {} };
-    const { call, bound, isStream } = this.#asked;
-    const usage = this.#usage;
-    const mayHide = mayHideOutput(call.body, [call.model, this.#model]);
-    const seen = Math.max(this.#certain, this.#pieces);
-    if (this.#isWhole(isComplete)) {
-      const input = usage.input || MARGIN * this.estimate.input;
-      const output = this.#isOutputReported ? usage.output : this.#withMargin(seen);
-      const min = { ...usage, input, output };
-      const usedMaximum = this.#finishReason === "length" && bound !== undefined;
-      const keepsEstimate = !this.#isOutputReported && (mayHide || usedMaximum);
-      return { min, likely: keepsEstimate ? this.#withEstimate(min) : min };
-    }
-    const output = Math.max(seen, this.#counted, quoted);
-    // Before the first text, the provider may still reject the input.
-    const min = {
-      ...usage,
-      input: usage.input || (output > 0 ? this.estimate.input : 0),
-      output,
-    };
-    // A stream shows its output at once, unless reasoning comes first. Another response shows nothing until its end.
-    const { unansweredCost = isStream && !mayHide ? "input" : "estimate" } = this.#options;
-    const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
-    if (isUnanswered && unansweredCost === "input")
-      return { min, likely: { input: this.estimate.input } };
-    return { min, likely: this.#withEstimate(min) };
+  measure(ending: Ending): MeasuredTokens {
+    const { failure } = ending;
+    const quotedTokens = countByCharacters(quotedOutput(failure));
+    if (quotedTokens === 0 && isRejectedOrUnsent(failure)) return { likely: {}, min: {} };
+
+    return this.#hasModelFinished(ending)
+      ? this.#measureFinished()
+      : this.#measureCutOff(failure, quotedTokens);
   }
 
-  /** Returns a warning for each difference between the request, the report and the output. */
-  differences(isComplete: boolean): [MisuseCode, string][] {
-    const { call, bound, answers } = this.#asked;
+  /** Returns a warning for each contradiction between the request, the reported usage and the text. */
+  findDiscrepancies(ending: Ending): Discrepancy[] {
+    const { call, maxOutput, answers } = this.#request;
+    const { usage, isUsageFinal, isOutputReported, provenOutput } = this.#tally;
     const model = `The model ${show(call.model)}`;
-    const found: [MisuseCode, string][] = [];
-    const { input, output } = this.#usage;
-    if (output !== undefined && !this.#isOutputReported && this.#isWhole(isComplete))
-      found.push(["TIDEGATE_WRONG_USAGE", `${model} ${TOO_FEW}`]);
-    else if (this.#isFinal ? !input : isComplete)
-      found.push(["TIDEGATE_NO_USAGE", `${model} ${NO_USAGE}`]);
-    // The token that ends an answer may be counted too.
-    if (bound !== undefined && this.#certain > (bound + 1) * answers) {
-      const made = `generated ${this.#certain} tokens, although the request allowed ${bound * answers}.`;
-      found.push(["TIDEGATE_MAXIMUM_IGNORED", `${model} ${made} ${IGNORED}`]);
+    const found: Discrepancy[] = [];
+
+    const reportsTooLittle =
+      usage.output !== undefined && !isOutputReported && this.#hasModelFinished(ending);
+    const lacksUsage = isUsageFinal ? !usage.input : ending.isComplete;
+    if (reportsTooLittle) {
+      found.push({ code: "TIDEGATE_WRONG_USAGE", message: `${model} ${WRONG_USAGE}` });
+    } else if (lacksUsage) {
+      found.push({ code: "TIDEGATE_NO_USAGE", message: `${model} ${NO_USAGE}` });
+    }
+
+    // Allow one more token for each answer, because the token that ends it may be counted too.
+    if (maxOutput !== undefined && provenOutput > (maxOutput + 1) * answers) {
+      const excess = `generated ${provenOutput} tokens, although the request allowed ${maxOutput * answers}.`;
+      found.push({
+        code: "TIDEGATE_MAXIMUM_IGNORED",
+        message: `${model} ${excess} ${MAXIMUM_IGNORED}`,
+      });
     }
     return found;
   }
 
   /** Whether the model has ended by itself, so that all of its text has arrived. */
-  #isWhole(isComplete: boolean): boolean {
-    return this.#isFinal || (isComplete && Boolean(this.#finishReason) && !this.#error);
+  #hasModelFinished({ isComplete }: Ending): boolean {
+    return this.#tally.isUsageFinal || (isComplete && this.#tally.hasFinished);
   }
 
-  /** The output that the text or the report proves. */
-  get #certain(): number {
-    return Math.max(this.#words.count, this.#usage.output ?? 0);
+  #measureFinished(): MeasuredTokens {
+    const { usage, isOutputReported, hasReachedMaximum } = this.#tally;
+    const input = usage.input || MARGIN * this.estimate.input;
+    const output = isOutputReported ? usage.output : this.#outputWithMargin();
+    const min = { ...usage, input, output };
+    if (isOutputReported) return { min, likely: min };
+
+    // The text is no measure if the model may have hidden its reasoning, or if it has used up the whole maximum.
+    const usedMaximum = hasReachedMaximum && this.#request.maxOutput !== undefined;
+    const keepsEstimate = usedMaximum || this.#mayHideOutput();
+    return { min, likely: keepsEstimate ? this.#raiseToEstimate(min) : min };
   }
 
-  get #isOutputReported(): boolean {
-    return this.#isFinal && this.#usage.output === this.#certain;
+  /** @param quotedTokens the output that the provider has quoted in its error. */
+  #measureCutOff(failure: Failure | undefined, quotedTokens: number): MeasuredTokens {
+    const { usage, minOutput, textTokens } = this.#tally;
+    const output = Math.max(minOutput, textTokens, quotedTokens);
+    // Only output proves that the input was billed. Before the first text, the provider may still reject it.
+    const input = usage.input || (output > 0 ? this.estimate.input : 0);
+    const min = { ...usage, input, output };
+
+    const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
+    if (isUnanswered && this.#unansweredCost() === "input") {
+      return { min, likely: { input: this.estimate.input } };
+    }
+    return { min, likely: this.#raiseToEstimate(min) };
   }
 
-  /** The margin ends at the maximum, if the server obeys that. */
-  #withMargin(seen: number): number {
-    const isBounded = this.#asked.bound !== undefined && seen <= this.estimate.output;
-    return Math.max(
-      seen,
-      Math.min(MARGIN * this.#counted, isBounded ? this.estimate.output : Infinity),
-    );
+  /** A silent stream has generated nothing, unless it reasons first. Any other response is silent until its end. */
+  #unansweredCost(): "input" | "estimate" {
+    const showsOutputAtOnce = this.#request.isStream && !this.#mayHideOutput();
+    const { unansweredCost = showsOutputAtOnce ? "input" : "estimate" } = this.#options;
+    return unansweredCost;
   }
 
-  #withEstimate(min: Tokens): Tokens {
+  #mayHideOutput(): boolean {
+    const { body, model } = this.#request.call;
+    return mayHideOutput(body, [model, this.#tally.model]);
+  }
+
+  /** The margin does not go beyond the request's maximum, unless the server has evidently ignored that. */
+  #outputWithMargin(): number {
+    const { minOutput, textTokens } = this.#tally;
+    const obeysMaximum = this.#request.maxOutput !== undefined && minOutput <= this.estimate.output;
+    const ceiling = obeysMaximum ? this.estimate.output : Infinity;
+    return Math.max(minOutput, Math.min(MARGIN * textTokens, ceiling));
+  }
+
+  #raiseToEstimate(min: Tokens): Tokens {
     const { input, output, audioOutput } = this.estimate;
     return {
       ...min,
@@ -177,12 +178,17 @@ export class TokenMeter {
   }
 }
 
+function suppliesStartOfAnswer({ body }: ModelCall): boolean {
+  const messages = objectsIn(body.messages ?? body.input ?? body.prompt);
+  return messages.at(-1)?.role === "assistant";
+}
+
 const NO_USAGE =
   "did not report its token usage, so Tidegate charges for the text plus a margin, or the estimate. When streaming " +
   "Chat Completions, set stream_options: { include_usage: true }; with the AI SDK, includeUsage.";
-const TOO_FEW =
+const WRONG_USAGE =
   "reported less output than it sent, so Tidegate charges for the text plus a margin, or the estimate. llama.cpp " +
   "reports only the first of several answers: ask for a stream, or for one answer at a time.";
-const IGNORED =
+const MAXIMUM_IGNORED =
   "All of them are charged, but such calls can exceed a budget. Ollama ignores max_completion_tokens: send " +
   "max_tokens too. Other servers do not count reasoning or tools towards the maximum.";

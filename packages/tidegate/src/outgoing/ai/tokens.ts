@@ -1,35 +1,75 @@
-// Estimates of tokens, and their cost in the units of limits.
+// Estimates the tokens of a prompt or an answer without the model's tokenizer.
 
-import { MAX_UNITS } from "../../options/options.ts";
-import type { Price, TokenUsage } from "./options.ts";
+import type { Json } from "./json.ts";
+import type { TokenUsage } from "./options.ts";
 
-// biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
-export type Json = any;
-
-/** A count is undefined if it was not reported. */
+/** Tokens by their kind, such as input and output. A count is undefined if it was not reported. */
 export type Tokens = { readonly [Kind in keyof TokenUsage]?: number | undefined };
 
-export type CallCost = Record<string, number>;
-
-/** For an image, a sound or a file. The length of its base64 has little to do with its tokens. */
-const MEDIA_TOKENS = 1_600;
+/** A flat rate for an image, a sound or a file. The length of its base64 has little to do with its tokens. */
+const TOKENS_PER_MEDIA = 1_600;
 const MEDIA_TYPE = /^(?:image_url|input_(?:image|audio|file)|file|base64|url|data)$/;
-/** Other fields, such as the input of a tool, are free JSON. Any text could pose as a file there. */
-const WITH_MEDIA = ["content", "source", "output", "value"];
 
-const FIRST_WIDE = 0x2e80;
+// We look for media only in these fields. Others, such as the input of a tool, are free JSON, where any long text
+// could pose as a file to get the flat rate.
+const REQUEST_FIELDS_WITH_MEDIA = ["messages", "input"];
+const NESTED_FIELDS_WITH_MEDIA = ["content", "source", "output", "value"];
 
-/** Characters ÷ 4 alone is about 70 % too low for Chinese and Japanese. */
+/** The scripts of Chinese, Japanese and Korean begin at this code. */
+const FIRST_EAST_ASIAN = 0x2e80;
+const SPACE = 0x20;
+
+/** Estimates the input of a request from its JSON, so that tools and schemas count too. */
+export function estimateInput(prompt: unknown, countTokens: (text: string) => number): number {
+  let mediaCount = 0;
+
+  /** Returns a copy without media, and counts them. */
+  function withoutMedia(value: Json): unknown {
+    if (Array.isArray(value)) return value.map(withoutMedia);
+    if (typeof value !== "object" || value === null) return value;
+
+    const isRequest = value === prompt;
+    const isRequestOrMessage = isRequest || Boolean(value.role);
+    if (!isRequestOrMessage && isMediaPart(value)) {
+      mediaCount += 1;
+      return undefined;
+    }
+
+    const copy = { ...value };
+    // Ollama's own API has the images beside the text of a message or a request.
+    if (isRequestOrMessage && Array.isArray(value.images)) {
+      mediaCount += value.images.length;
+      copy.images = undefined;
+    }
+
+    const fields = isRequest ? REQUEST_FIELDS_WITH_MEDIA : NESTED_FIELDS_WITH_MEDIA;
+    for (const name of fields) {
+      if (name in value) copy[name] = withoutMedia(value[name]);
+    }
+    return copy;
+  }
+
+  const text = JSON.stringify(withoutMedia(prompt));
+  return countTokens(text) + mediaCount * TOKENS_PER_MEDIA;
+}
+
+/** A file that is given as inline text is counted like any other text. */
+function isMediaPart({ type, data }: Json): boolean {
+  return typeof type === "string" && MEDIA_TYPE.test(type) && data?.type !== "text";
+}
+
+/** The default estimate. The usual rule of four characters a token is about 70 % too low for Chinese and Japanese. */
 export function countByCharacters(text: string): number {
-  let wide = 0;
-  for (let index = 0; index < text.length; index += 1)
-    if (text.charCodeAt(index) >= FIRST_WIDE) wide += 1;
-  return 0.25 * (text.length - wide) + 0.8 * wide;
+  let eastAsian = 0;
+  for (let index = 0; index < text.length; index += 1) {
+    if (text.charCodeAt(index) >= FIRST_EAST_ASIAN) eastAsian += 1;
+  }
+  return 0.25 * (text.length - eastAsian) + 0.8 * eastAsian;
 }
 
 /**
- * Counts the tokens that a text has at least: one for a word, and one for four East Asian characters. In 528 languages,
- * that is at most 0.86 of OpenAI's count. The text may come in any pieces.
+ * A lower bound for the tokens of a text: one for a word, and one for four East Asian characters. In 528 languages,
+ * that is at most 0.86 of OpenAI's count. The text may come in any pieces, even in the middle of a word.
  */
 export class WordCounter {
   #words = 0;
@@ -42,72 +82,14 @@ export class WordCounter {
   add(text: string): void {
     for (let index = 0; index < text.length; index += 1) {
       const code = text.charCodeAt(index);
-      const isInWord = code > 0x20 && code < FIRST_WIDE;
-      if (code >= FIRST_WIDE) this.#words += 0.25;
-      else if (isInWord && !this.#isInWord) this.#words += 1;
+      const isInWord = code > SPACE && code < FIRST_EAST_ASIAN;
+
+      if (code >= FIRST_EAST_ASIAN) {
+        this.#words += 0.25;
+      } else if (isInWord && !this.#isInWord) {
+        this.#words += 1;
+      }
       this.#isInWord = isInWord;
     }
   }
-}
-
-/** Estimates the input from its JSON, so that tools and schemas count too. */
-export function estimateInput(prompt: unknown, count: (text: string) => number): number {
-  let media = 0;
-  const dropMedia = (value: Json): unknown => {
-    if (Array.isArray(value)) return value.map(dropMedia);
-    if (typeof value !== "object" || value === null) return value;
-    const isPart = value !== prompt && !value.role && typeof value.type === "string";
-    if (isPart && MEDIA_TYPE.test(value.type) && value.data?.type !== "text") {
-      media += 1;
-      return undefined;
-    }
-    const copy = { ...value };
-    // Ollama's own API has the images beside the text of a message or a request.
-    if ((value === prompt || value.role) && Array.isArray(value.images)) {
-      media += value.images.length;
-      copy.images = undefined;
-    }
-    for (const name of value === prompt ? ["messages", "input"] : WITH_MEDIA)
-      if (name in value) copy[name] = dropMedia(value[name]);
-    return copy;
-  };
-  return count(JSON.stringify(dropMedia(prompt))) + media * MEDIA_TOKENS;
-}
-
-/** Returns a count from a request or a response; undefined if the value is none. */
-export function countOf(value: unknown): number | undefined {
-  return typeof value === "number" && value >= 0 ? Math.min(value, MAX_UNITS) : undefined;
-}
-
-/** Returns the objects in a list from outside; none if the value is no list. */
-export function listOf(value: unknown): Json[] {
-  return Array.isArray(value) ? value.filter((element) => Object(element) === element) : [];
-}
-
-/** @param priceOf returns the price of a usage; undefined if it is free. */
-export function computeCallCost(
-  tokens: Tokens,
-  priceOf: (usage: TokenUsage) => Price | undefined,
-): CallCost {
-  const { input = 0, output = 0, cacheRead = 0, cacheWrite = 0, cacheWriteLong = 0 } = tokens;
-  const { audioInput = 0, audioOutput = 0 } = tokens;
-  const usage = { input, output, cacheRead, cacheWrite, cacheWriteLong, audioInput, audioOutput };
-  const price = priceOf(usage) ?? { input: 0, output: 0 };
-  const writePrice = price.cacheWrite ?? price.input;
-  const microdollars =
-    Math.max(input - cacheRead - cacheWrite - audioInput, 0) * price.input +
-    cacheRead * (price.cacheRead ?? price.input) +
-    Math.max(cacheWrite - cacheWriteLong, 0) * writePrice +
-    cacheWriteLong * (price.cacheWriteLong ?? writePrice) +
-    audioInput * (price.audioInput ?? price.input) +
-    Math.max(output - audioOutput, 0) * price.output +
-    audioOutput * (price.audioOutput ?? price.output);
-  const uncachedInput = input - cacheRead;
-  const units = { input, uncachedInput, output, tokens: input + output, microdollars };
-  // Rounds up, but not for the error of a product such as 30 × 0.1.
-  return mapUnits(units, (amount) => Math.min(Math.max(Math.ceil(amount - 1e-6), 0), MAX_UNITS));
-}
-
-export function mapUnits(units: CallCost, map: (amount: number, unit: string) => number): CallCost {
-  return Object.fromEntries(Object.entries(units).map(([unit, value]) => [unit, map(value, unit)]));
 }

@@ -1,26 +1,24 @@
-// Follows another API's rate limit: blocks a key for all processes when a response says that its quota is used up.
+// Follows the rate limit of another API. If a response shows that the API's quota is used up, the call's key is paused:
+// it is blocked in the limiter, so that the calls of all processes wait.
+//
+// The length of a pause comes from the first of these that gives one:
+// 1. the response's Retry-After,
+// 2. the time until each quota in its headers has room for the calls in flight and one more,
+// 3. for a denial, an exponential backoff.
 
-import { isPermits } from "../../algorithms/dispatch.ts";
-import { untilAborted } from "../../calls/abort.ts";
 import type { KeyRequest, Limiter } from "../../limiter.ts";
 import { reportOnce } from "../../middleware/core/misuse.ts";
 import { reportError } from "../../middleware/core/report-error.ts";
-import { parseDurationWithUnit } from "../../options/duration.ts";
-import { optionError } from "../../options/options.ts";
-import { setNewest } from "../../platform/collections.ts";
-import { withResolvers } from "../../platform/es2024.ts";
-import { systemTimer } from "../../runtime/system.ts";
-import { dateAfter } from "../../runtime/system-clock.ts";
+import { getOrCreate, setNewest } from "../../platform/collections.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import type { LimitFetchOptions } from "../options.ts";
-import {
-  isFromCache,
-  type ResponseHead,
-  readQuotas,
-  readWaitMs,
-  type StatedQuota,
-} from "./quota-headers.ts";
-import { Refill, ROUNDING_MS, SHORTEST_PAUSE_MS } from "./refill-pattern.ts";
+import { nowMs, parseDurationOption } from "../time.ts";
+import { type ApiVerdict, readVerdict } from "./api-verdict.ts";
+import { countCallsInFlight } from "./calls-in-flight.ts";
+import { type Flight, KeyTraffic } from "./key-traffic.ts";
+import type { ResponseHead } from "./quota-headers.ts";
+import { SHORTEST_PAUSE_MS } from "./refill-pattern.ts";
+import type { StatedQuota } from "./stated-quota.ts";
 
 type PauseOptions = Pick<
   LimitFetchOptions,
@@ -30,186 +28,119 @@ type PauseOptions = Pick<
 /** A call that was sent to the API. */
 export interface SentCall {
   /**
-   * Pauses the key if need be. Call it before the permit is released, because that wakes the next call. Never rejects.
+   * Reads the response, and pauses the key if necessary. Never rejects. Call it before the call's concurrency permit is
+   * released, because that wakes the next call.
    * @param backoffMs the pause after a denial that states no time. It doubles while the API denies all calls.
    * @returns the milliseconds until a retry can succeed, if the API denied the call and that is within `maxPause`.
    */
-  follow(response: ResponseHead, backoffMs?: number): Promise<number | undefined>;
-  /** Ends a call that got no response. */
+  pauseIfAsked(response: ResponseHead, backoffMs?: number): Promise<number | undefined>;
+  /** Ends a call that got no response. After `pauseIfAsked`, it has no effect. */
   end(): void;
 }
 
-/** The calls of one key in this process. */
-class Traffic {
-  readonly unanswered = new Set<SentCall>();
-  /** By the id of the quota. */
-  readonly refills = new Map<string | undefined, Refill>();
-  /** When the newest call was sent that the API has served. */
-  servedAt = 0;
-  /** Denials in a row. Calls that were in flight together count once. */
-  denials = 0;
-  denialsExpireAt = 0;
-  /** The end of a pause whose `block` failed. */
-  pausedUntil = 0;
+interface TrackedCall {
+  readonly key: KeyRequest;
+  readonly traffic: KeyTraffic;
+  readonly flight: Flight;
 }
 
-export const UP_TO_A_DAY = { minMs: 1, maxMs: 86_400_000, range: "from 1ms to 1d" };
 export const PAUSED = "The API has asked for a pause.";
-const MAX_KEYS = 10_000;
-const MAX_QUOTAS = 16;
-const MAX_DOUBLINGS = 5;
-/** The backoff starts anew if no call follows its pause within this time. */
-const BACKOFF_TTL_MS = 60_000;
 
-/** By limiter, since an application may create a client of its SDK, with a new `fetch`, for each job. */
-const states = new WeakMap<Limiter, Map<string, Traffic>>();
+const MAX_KEYS = 10_000;
+const MAX_BACKOFF_DOUBLINGS = 5;
+
+/** Kept for each limiter, since an application may create a client of its SDK, with a new `fetch`, for each job. */
+const trafficByLimiter = new WeakMap<Limiter, Map<string, KeyTraffic>>();
 
 export class Pauses {
   readonly #options: PauseOptions;
   readonly #maxPauseMs: number;
-  readonly #traffic: Map<string, Traffic>;
+  readonly #trafficByKey: Map<string, KeyTraffic>;
 
   constructor(options: PauseOptions) {
     this.#options = options;
-    this.#maxPauseMs = parseDurationWithUnit("maxPause", options.maxPause ?? "1h", UP_TO_A_DAY);
-    this.#traffic = states.get(options.limiter) ?? new Map();
-    states.set(options.limiter, this.#traffic);
+    this.#maxPauseMs = parseDurationOption("maxPause", options.maxPause ?? "1h");
+    this.#trafficByKey = getOrCreate(trafficByLimiter, options.limiter, () => new Map());
   }
 
-  /** Returns the rest of a pause that the limiter does not enforce, because `block` failed. */
-  localMs(key: KeyRequest): number {
-    return Math.max((this.#traffic.get(nameOf(key))?.pausedUntil ?? 0) - nowMs(), 0);
+  /** Returns the rest of a pause that the limiter does not enforce, because `block` failed. Usually 0. */
+  localPauseMs(key: KeyRequest): number {
+    const pausedUntil = this.#trafficByKey.get(nameOf(key))?.pausedUntil ?? 0;
+    return Math.max(pausedUntil - nowMs(), 0);
   }
 
+  /** Call it just before a call is sent. */
   begin(key: KeyRequest): SentCall {
     const name = nameOf(key);
-    const traffic = this.#traffic.get(name) ?? new Traffic();
-    setNewest(this.#traffic, name, traffic, MAX_KEYS);
-    const { unanswered, refills } = traffic;
-    const sentAt = nowMs();
-    const denials = sentAt < traffic.denialsExpireAt ? traffic.denials : 0;
-    // The wall clock may have been set back.
-    traffic.servedAt = Math.min(traffic.servedAt, sentAt - 1);
-    const call: SentCall = {
-      follow: async (response, backoffMs = 0) => {
-        call.end();
-        const quotas = this.#readQuotas(response);
-        const { isDenied, waitMs } = this.#readVerdict(response, quotas);
-        // A late response describes a window that is over, if the API has served a call from after its reset.
-        const current = quotas.filter(
-          ({ resetAfterMs }) => sentAt + resetAfterMs > traffic.servedAt,
-        );
-        if (response.status < 400) traffic.servedAt = Math.max(traffic.servedAt, sentAt);
-        traffic.denials = isDenied ? denials + 1 : 0;
-        for (const quota of isDenied ? [] : current.filter(({ id }) => id)) {
-          const refill = refills.get(quota.id) ?? new Refill();
-          setNewest(refills, quota.id, refill, MAX_QUOTAS);
-          refill.record(quota, sentAt, nowMs());
-        }
-        const untilRoom = async () => {
-          const inFlight = await this.#countInFlight(key, current, unanswered.size, sentAt);
-          const waits = current.map((quota) => {
-            const { id, remaining, resetAfterMs } = quota;
-            const missing = inFlight + 1 - Math.floor(remaining);
-            if (missing <= 0) return 0;
-            if (isDenied) return resetAfterMs;
-            // A reset that was rounded down can be in the past.
-            if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
-            // A reset of exactly maxPause must not cause a warning.
-            const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
-            return Math.min(refills.get(id)?.waitMs(quota, missing) ?? resetAfterMs, maxMs);
-          });
-          return Math.max(0, ...waits);
-        };
-        const unstatedMs = isDenied ? backoffMs * 2 ** Math.min(denials, MAX_DOUBLINGS) : 0;
-        // Retry-After takes precedence over a reset, as the IETF draft says.
-        const pauseMs = waitMs || (await untilRoom()) || Math.min(unstatedMs, this.#maxPauseMs);
-        traffic.denialsExpireAt = nowMs() + Math.min(pauseMs, this.#maxPauseMs) + BACKOFF_TTL_MS;
-        if (pauseMs > 0) await this.#pause(key, traffic, Math.ceil(pauseMs));
-        return isDenied && pauseMs <= this.#maxPauseMs ? pauseMs : undefined;
-      },
-      end: () => void unanswered.delete(call),
+    const traffic = this.#trafficByKey.get(name) ?? new KeyTraffic();
+    setNewest(this.#trafficByKey, name, traffic, MAX_KEYS);
+
+    const flight = traffic.begin();
+    const call = { key, traffic, flight };
+    return {
+      pauseIfAsked: (response, backoffMs = 0) => this.#pauseIfAsked(call, response, backoffMs),
+      end: () => traffic.end(flight),
     };
-    unanswered.add(call);
-    return call;
   }
 
-  /** Returns whether the API has denied the call, and the wait that it asks of all calls, or 0. */
-  #readVerdict({ status, headers }: ResponseHead, quotas: readonly StatedQuota[]) {
-    const isDenied = status === 429 || status === this.#options.deniedStatus;
-    if (!isDenied && status !== 403 && status !== 503) return { isDenied, waitMs: 0 };
-    const statedMs = readWaitMs(headers, nowMs());
-    // Flask-Limiter repeats its reset as Retry-After in every response, also if the quota has room.
-    const isEcho = readQuotas(headers, nowMs()).some(
-      ({ remaining, resetAfterMs }) =>
-        remaining > 0 && Math.abs(resetAfterMs - statedMs) <= ROUNDING_MS,
-    );
-    const waitMs = isEcho && status !== 429 ? 0 : statedMs;
-    // GitHub denies with 403. A 503 is no denial, because the call may have run.
-    const isLimited = waitMs > 0 || quotas.some(({ remaining }) => remaining < 1);
-    return { isDenied: isDenied || (status === 403 && isLimited), waitMs };
-  }
+  async #pauseIfAsked(
+    call: TrackedCall,
+    response: ResponseHead,
+    backoffMs: number,
+  ): Promise<number | undefined> {
+    const { traffic, flight } = call;
+    traffic.end(flight);
 
-  #readQuotas({ status, headers }: ResponseHead): readonly StatedQuota[] {
-    // A response from a cache has the numbers of an earlier call.
-    if (isFromCache(headers)) return [];
-    try {
-      const quota = this.#options.readQuota?.(headers);
-      if (Number.isFinite(quota?.remaining) && Number.isFinite(quota?.resetAfterMs))
-        return [quota!];
-      if (quota instanceof Promise) quota.catch(this.#report);
-      if (quota)
-        throw optionError(
-          "readQuota",
-          "a function that returns the numbers { remaining, resetAfterMs }",
-          quota,
-        );
-    } catch (error) {
-      this.#report(error);
+    const verdict = readVerdict(response, this.#options, this.#report);
+    const { isDenied } = verdict;
+    const quotas = traffic.recordResponse(flight, verdict);
+
+    // Retry-After takes precedence over a reset, as the IETF draft says.
+    let pauseMs = verdict.waitMs || (await this.#timeUntilRoom(call, quotas, verdict));
+    if (!pauseMs) {
+      const doublings = Math.min(flight.earlierDenials, MAX_BACKOFF_DOUBLINGS);
+      pauseMs = isDenied ? Math.min(backoffMs * 2 ** doublings, this.#maxPauseMs) : 0;
     }
-    return readQuotas(headers, nowMs(), status);
+
+    traffic.keepDenialsBeyond(Math.min(pauseMs, this.#maxPauseMs));
+    if (pauseMs > 0) await this.#pause(call, Math.ceil(pauseMs));
+
+    const canRetry = isDenied && pauseMs <= this.#maxPauseMs;
+    return canRetry ? pauseMs : undefined;
   }
 
-  /** Returns the other calls, of all processes, that the API may not have counted when it wrote these quotas. */
-  async #countInFlight(
-    key: KeyRequest,
+  /** Returns the milliseconds until all quotas have room for the calls in flight and one more. */
+  async #timeUntilRoom(
+    { key, traffic, flight }: TrackedCall,
     quotas: readonly StatedQuota[],
-    here: number,
-    sentAt: number,
+    { isDenied }: ApiVerdict,
   ): Promise<number> {
-    const { limiter } = this.#options;
-    try {
-      const limits = limiter.describe(key.policy!, key.key, key).limits.filter(({ unit }) => !unit);
-      const permits = limits.find(isPermits);
-      // The store is asked only if its answer can cause a pause.
-      if (
-        !permits ||
-        !quotas.some(({ remaining }) => remaining > here && remaining < permits.limit)
-      )
-        return here;
-      const state = await limiter.peek(key);
-      const { limit = 0, remaining = 0 } =
-        state.limits.find(({ name }) => name === permits.name) ?? {};
-      // If nearly all permits are taken, or the pace holds calls back, the free ones will most likely be taken before
-      // the next response arrives.
-      const isBusy = remaining <= limit / 4 || !state.allowed || state.delayMs > 0;
-      const held = isBusy ? limit : limit - remaining;
-      // Earlier calls are counted already, although their bodies may still stream. A pace bounds the later ones,
-      // and those that start until the next response, which takes about as long as this one.
-      const unseenMs = 2 * (nowMs() - sentAt);
-      const begun = limits
-        .filter(({ algorithm }) => algorithm === "leaky-bucket")
-        .map((pace) => Math.round((unseenMs * pace.limit) / pace.windowMs));
-      return Math.max(here, Math.min(held - 1, ...begun));
-    } catch {
-      // If the limiter fails, the calls of this process are all that can be counted.
-      return here;
-    }
+    const inFlight = await countCallsInFlight(this.#options.limiter, key, {
+      quotas,
+      localCalls: traffic.unansweredCalls,
+      sentAt: flight.sentAt,
+    });
+
+    const waits = quotas.map((quota) => {
+      const { remaining, resetAfterMs } = quota;
+      const missingUnits = inFlight + 1 - Math.floor(remaining);
+      if (missingUnits <= 0) return 0;
+      if (isDenied) return resetAfterMs;
+
+      // A reset that was rounded down can be in the past.
+      if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
+
+      // The estimate may end a little after the reset. That margin alone must not exceed maxPause, and cause a warning.
+      const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
+      return Math.min(traffic.estimateRefillMs(quota, missingUnits), maxMs);
+    });
+    return Math.max(0, ...waits);
   }
 
-  /** A pause only grows, so no response can undo that of another. */
-  async #pause(key: KeyRequest, traffic: Traffic, askedMs: number): Promise<void> {
+  /** A block only ever grows, so no response can undo the pause of another. */
+  async #pause({ key, traffic }: TrackedCall, askedMs: number): Promise<void> {
     const { limiter, onWarning = emitWarning } = this.#options;
+
     const pauseMs = Math.min(askedMs, this.#maxPauseMs);
     if (askedMs > pauseMs) {
       const message =
@@ -217,33 +148,22 @@ export class Pauses {
         `resume after ${pauseMs / 1_000} s instead. To wait as long as the API asks, raise maxPause.`;
       reportOnce(onWarning, "TIDEGATE_MAX_PAUSE", message, key.policy);
     }
+
     try {
       await limiter.block(key, `${pauseMs}ms`);
     } catch (cause) {
-      traffic.pausedUntil = Math.max(traffic.pausedUntil, nowMs() + pauseMs);
+      traffic.pauseLocally(pauseMs);
       this.#report(
         new Error(`${PAUSED} Only this process pauses, because block() failed.`, { cause }),
       );
     }
   }
 
-  readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
+  readonly #report = (error: unknown): void => {
+    void reportError(this.#options, error, undefined);
+  };
 }
 
-const nameOf = ({ policy = "", key }: KeyRequest): string => `${policy}:${key}`;
-
-export const nowMs = (): number => dateAfter(0).getTime();
-
-/** Rejects if the signal aborts. Ends early if the limiter closes; the next schedule() then rejects. */
-export async function sleep(
-  limiter: Limiter,
-  ms: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  signal?.throwIfAborted();
-  if (ms <= 0) return;
-  const { promise, resolve } = withResolvers<void>();
-  await untilAborted(promise, signal)
-    .finally(systemTimer.after(Math.ceil(ms), resolve))
-    .finally(limiter.onClose?.(resolve));
+function nameOf({ policy = "", key }: KeyRequest): string {
+  return `${policy}:${key}`;
 }

@@ -2,31 +2,15 @@
 // sources. The results have no upper bound; the caller applies one.
 
 import { readDecimal, readHeaderTime, roundWait, splitHeader } from "../../options/header-time.ts";
-
-/**
- * The state of a quota of another API, as one of its responses states it.
- * @example
- * const quota = { remaining: 3, resetAfterMs: 20_000 };
- */
-export interface ApiQuota {
-  /** The units that are left after this response: usually calls, but tokens in a quota of tokens. */
-  readonly remaining: number;
-  /** Milliseconds from this response until the quota resets. */
-  readonly resetAfterMs: number;
-}
+import { parseQuota, readExhaustedQuotas, readRateLimitField } from "./ietf-fields.ts";
+import type { ApiQuota, StatedQuota } from "./stated-quota.ts";
 
 export type ResponseHead = Pick<Response, "status" | "headers">;
-
-export interface StatedQuota extends ApiQuota {
-  /** Identifies the quota in later responses. Absent if the reset needs no interpretation. */
-  readonly id?: string | undefined;
-  readonly limit?: number;
-}
 
 /** Matches "x-ratelimit-userremaining", "x-ratelimit-remaining-tokens" and "anthropic-ratelimit-requests-remaining". */
 const REMAINING = /^(x-|anthropic-)?rate-?limit-.*remaining(-|$)/;
 
-/** Nest appends the name of its throttler. */
+/** Matches "retry-after", also with the name of a throttler that Nest appends, but not "retry-after-ms". */
 const RETRY_AFTER = /^retry-after($|-(?!ms$))/;
 
 /** The headers of a wait in milliseconds. They are more exact than a Retry-After in the same response. */
@@ -37,140 +21,102 @@ const CACHE_STATUS = /(^|-)cache(-status)?$/;
 /** Matches "HIT", "TCP_HIT" and "edge; hit", but not "edge; fwd=stale", which is a miss. */
 const CACHE_HIT = /(^|[\s,;_])(hit|stale|updating|revalidated)($|[\s,;])/i;
 
-/** `Age: 0` is no sign of a cache, because Varnish also sends it with a miss. */
-export function isFromCache(headers: Headers): boolean {
-  if (Number(headers.get("age")) > 0) return true;
-  return namesOf(headers, CACHE_STATUS).some((name) => CACHE_HIT.test(headers.get(name)!));
-}
-
 /** Returns each quota that has a valid remainder and a valid reset. `nowMs` is the wall-clock time. */
 export function readQuotas(headers: Headers, nowMs: number, status = 200): StatedQuota[] {
-  const serverNowMs = serverTime(headers, nowMs);
-  const isValid = (quota: ApiQuota) => quota.remaining >= 0 && quota.resetAfterMs >= 0;
-  const standard = readIetfField(headers.get("ratelimit") ?? "", serverNowMs).filter(isValid);
-  // Beside RateLimit, an older header may state when the same quota is full again.
-  const isRepeat = (pair: ApiQuota) =>
+  const serverNowMs = estimateServerTime(headers, nowMs);
+  const standard = readRateLimitField(headers.get("ratelimit") ?? "", serverNowMs).filter(isValid);
+
+  // Beside RateLimit, an older header may describe the same quota, with the later time when it is full again.
+  const repeatsStandard = (quota: ApiQuota) =>
     standard.some(
       ({ remaining, resetAfterMs }) =>
-        remaining === pair.remaining && resetAfterMs <= pair.resetAfterMs,
+        remaining === quota.remaining && resetAfterMs <= quota.resetAfterMs,
     );
-  const pairs = namesOf(headers, REMAINING)
-    .flatMap((name) => readPair({ headers, status }, name, serverNowMs))
-    .filter((pair) => isValid(pair) && !isRepeat(pair));
-  const quotas = withoutRepeats([...standard, ...pairs]);
+  const others = namesOf(headers, REMAINING)
+    .flatMap((name) => readSeparateHeaders({ headers, status }, name, serverNowMs))
+    .filter((quota) => isValid(quota) && !repeatsStandard(quota));
+
+  const quotas = withoutDuplicates([...standard, ...others]);
   if (quotas.some(({ remaining }) => remaining === 0)) return quotas;
-  return [...readExhausted(headers), ...quotas];
-}
 
-/** Reads quotas that are used up and state no reset, as Tomcat's. They have room again after their policy's window. */
-function readExhausted(headers: Headers): StatedQuota[] {
-  const policies = itemsOf(headers.get("ratelimit-policy"));
-  const items = itemsOf(headers.get("ratelimit"));
-  const names = items
-    .filter(({ rest }) => readItem(rest).remaining === "0")
-    .map(({ name }) => name);
-  return policies
-    .filter(({ name }) => names.includes(name))
-    .map(({ rest }) => ({ remaining: 0, resetAfterMs: 1_000 * Number(parameters(rest, "w")[0]) }))
-    .filter(({ resetAfterMs }) => resetAfterMs > 0);
-}
-
-/** Splits a list such as `"minute";q=9;w=60, day;q=90`. A quoted name may contain commas and semicolons. */
-function itemsOf(field: string | null): { name: string; rest: string }[] {
-  const items = (field ?? "").replace(/\\./g, "").matchAll(/(?:"([^"]*)"|([^\s,;"]+))([^,]*)/g);
-  return [...items].map(([, quoted, token, rest]) => ({ name: quoted ?? token!, rest: rest! }));
-}
-
-function namesOf(headers: Headers, pattern: RegExp): string[] {
-  return [...headers.keys()].filter((name) => pattern.test(name));
+  // A quota that is used up may have been dropped above, because it states no reset.
+  return [...readExhaustedQuotas(headers), ...quotas];
 }
 
 /** Returns the wait that the response asks for, or 0. If the header is repeated, the longest wait applies. */
 export function readWaitMs(headers: Headers, nowMs: number): number {
-  const serverNowMs = serverTime(headers, nowMs);
-  const exact = WAITS_IN_MS.flatMap((name) => splitHeader(headers.get(name))).map(readDecimal);
-  const usual = namesOf(headers, RETRY_AFTER)
-    .flatMap((name) => splitHeader(headers.get(name)))
-    .map((text) => readHeaderTime(text, serverNowMs));
-  return roundWait(longest(exact)) || longest(usual);
+  const exactWaits = WAITS_IN_MS.flatMap((name) => splitHeader(headers.get(name))).map(readDecimal);
+  const exactMs = roundWait(longest(exactWaits));
+  if (exactMs > 0) return exactMs;
+
+  const serverNowMs = estimateServerTime(headers, nowMs);
+  const retryAfters = namesOf(headers, RETRY_AFTER).flatMap((name) =>
+    splitHeader(headers.get(name)),
+  );
+  return longest(retryAfters.map((text) => readHeaderTime(text, serverNowMs)));
 }
 
+export function isFromCache(headers: Headers): boolean {
+  // `Age: 0` is no sign of a cache, because Varnish also sends it with a miss.
+  if (Number(headers.get("age")) > 0) return true;
+  return namesOf(headers, CACHE_STATUS).some((name) => CACHE_HIT.test(headers.get(name)!));
+}
+
+/** Reads a header such as X-RateLimit-Remaining with its siblings -Reset and -Limit. Each may list several quotas. */
+function readSeparateHeaders(
+  { headers, status }: ResponseHead,
+  remainingName: string,
+  serverNowMs: number,
+): StatedQuota[] {
+  const sibling = (word: string) => headers.get(remainingName.replace("remaining", word));
+  // Discord sends both, and Reset-After does not depend on a clock.
+  const resets = splitHeader(sibling("reset-after") ?? sibling("reset"));
+  const limits = splitHeader(sibling("limit")).map(readDecimal);
+
+  return splitHeader(headers.get(remainingName)).map((text, index) => {
+    // hapi counts below 0 in a denial. In other responses, Azure's -1 means no limit, and stays invalid.
+    const remaining = status === 429 ? text.replace(/^-\d+$/, "0") : text;
+    const reset = resets[index] ?? resets[0];
+    const limit = limits[index] ?? 0;
+
+    // A server with several limits may show a different one in each response, so the limit is part of the id.
+    const id = `${remainingName} ${index} ${limit}`;
+    return { ...parseQuota({ remaining, reset }, serverNowMs), limit, id };
+  });
+}
+
+/** A server may state one quota in two forms, each rounded up to a second. The earlier reset is the more exact. */
+function withoutDuplicates(quotas: readonly StatedQuota[]): StatedQuota[] {
+  const sorted = quotas.toSorted(
+    (a, b) => a.remaining - b.remaining || a.resetAfterMs - b.resetAfterMs,
+  );
+  return sorted.filter(({ remaining, resetAfterMs }, index) => {
+    const previous = sorted[index - 1];
+    return previous?.remaining !== remaining || resetAfterMs - previous.resetAfterMs >= 1_000;
+  });
+}
+
+/** Returns the time on the server's clock, from which a reset counts if it is a date. */
+function estimateServerTime(headers: Headers, nowMs: number): number {
+  const dateMs = Date.parse(splitHeader(headers.get("date"))[0] ?? "");
+  if (Number.isNaN(dateMs)) return nowMs;
+
+  // Date is rounded down to a second, and the response may take another second to arrive. If our clock is within that
+  // range, it is the more exact one.
+  const doClocksAgree = nowMs >= dateMs && nowMs < dateMs + 2_000;
+  return doClocksAgree ? Math.min(nowMs, dateMs + 1_000) : dateMs;
+}
+
+/** A number that could not be parsed is NaN, and fails this test. */
+function isValid({ remaining, resetAfterMs }: ApiQuota): boolean {
+  return remaining >= 0 && resetAfterMs >= 0;
+}
+
+/** Unlike Math.max, this ignores NaN. */
 function longest(waits: readonly number[]): number {
   return waits.reduce((max, wait) => (wait > max ? wait : max), 0);
 }
 
-/**
- * Estimates the server's clock. Date is rounded down to a second, so our own clock is more exact if it agrees with
- * that. The response may take one more second to arrive.
- */
-function serverTime(headers: Headers, nowMs: number): number {
-  const dateMs = Date.parse(splitHeader(headers.get("date"))[0] ?? "");
-  if (Number.isNaN(dateMs)) return nowMs;
-  return nowMs >= dateMs && nowMs < dateMs + 2_000 ? Math.min(nowMs, dateMs + 1_000) : dateMs;
-}
-
-/** Reads a header of remaining units, and the header of its reset. */
-function readPair({ headers, status }: ResponseHead, name: string, nowMs: number): StatedQuota[] {
-  const sibling = (word: string) => headers.get(name.replace("remaining", word));
-  // Discord sends both, and Reset-After does not depend on a clock.
-  const resets = splitHeader(sibling("reset-after") ?? sibling("reset"));
-  const limits = splitHeader(sibling("limit")).map(readDecimal);
-  return splitHeader(headers.get(name)).map((text, index) => {
-    // hapi counts below 0 in a denial. In other responses, Azure's -1 means no limit.
-    const remaining = status === 429 ? text.replace(/^-\d+$/, "0") : text;
-    const limit = limits[index] ?? 0;
-    // A server with several limits may show a different one in each response.
-    const id = `${name} ${index} ${limit}`;
-    return { ...parseQuota([remaining, resets[index] ?? resets[0]], nowMs), limit, id };
-  });
-}
-
-/** Reads `limit=9, remaining=5, reset=30` of draft 7, and lists such as `"minute";r=5;t=30` of later drafts. */
-function readIetfField(value: string, nowMs: number): StatedQuota[] {
-  // A quoted name may contain commas and semicolons.
-  const field = value.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  const resets = parameters(field, "reset");
-  const older = parameters(field, "remaining").map((remaining, index) => {
-    const limit = Number(parameters(field, "limit")[index]);
-    return { ...parseQuota([remaining, resets[index]], nowMs), limit, id: `${index} ${limit}` };
-  });
-  const newer = field.split(",").map((item, index) => {
-    const { remaining, reset } = readItem(item);
-    const quota = parseQuota([remaining, reset], nowMs);
-    // By these drafts, a remainder of 0 means that no call passes before the reset.
-    return { ...quota, id: quota.remaining > 0 ? `${index}` : undefined };
-  });
-  return [...older, ...newer];
-}
-
-/** Reads an item of the field RateLimit. Drafts 8 to 11 name its parameters `r` and `t`, and draft 12 `a` and `w`. */
-function readItem(item: string): { remaining: string | undefined; reset: string | undefined } {
-  const first = (name: string) => parameters(item, name)[0];
-  return first("r") === undefined
-    ? { remaining: first("a"), reset: first("w") }
-    : { remaining: first("r"), reset: first("t") };
-}
-
-function parameters(text: string, name: string): string[] {
-  const matches = text.split(/[\s,;]/).filter((word) => word.startsWith(`${name}=`));
-  return matches.map((word) => word.slice(name.length + 1));
-}
-
-function parseQuota(
-  [remaining = "", reset = ""]: readonly (string | undefined)[],
-  nowMs: number,
-): ApiQuota {
-  return {
-    remaining: Math.floor(readDecimal(remaining)),
-    resetAfterMs: readHeaderTime(reset, nowMs),
-  };
-}
-
-/** A server may state one quota in two forms, each rounded up to a second. The earlier reset is the more exact. */
-function withoutRepeats(quotas: StatedQuota[]): StatedQuota[] {
-  quotas.sort((a, b) => a.remaining - b.remaining || a.resetAfterMs - b.resetAfterMs);
-  return quotas.filter(({ remaining, resetAfterMs }, index) => {
-    const previous = quotas[index - 1];
-    return previous?.remaining !== remaining || resetAfterMs - previous.resetAfterMs >= 1_000;
-  });
+function namesOf(headers: Headers, pattern: RegExp): string[] {
+  return [...headers.keys()].filter((name) => pattern.test(name));
 }

@@ -1,95 +1,136 @@
-// The APIs of OpenAI, Anthropic and Ollama: where requests bound the output, and responses report the usage.
+// The HTTP APIs of OpenAI, Anthropic and Ollama: how to recognise each, where its requests limit the output, and where
+// its responses have the text and the token usage. To count the calls of another API, add an entry to APIS.
 
-import type { Asked, UsageReport } from "../token-meter.ts";
-import { countOf, type Json, listOf } from "../tokens.ts";
-import { createChatReader, promptsOf, textOf } from "./chat-reader.ts";
-import { anthropicTokens, largest, openAiTokens } from "./usage-formats.ts";
+import { countOf, type Json, largestCount, objectsIn } from "../json.ts";
+import type { UsageReport } from "../response-tally.ts";
+import type { ModelRequest } from "../token-meter.ts";
+import { countPrompts, createChatReader } from "./chat-reader.ts";
+import { textOf, textOfBlocks } from "./output-text.ts";
+import { anthropicTokens, openAiTokens } from "./usage-formats.ts";
+
+/** Receives each event of a stream, or the whole body of another response. */
+type EventReader = (event: Json) => UsageReport;
 
 export interface Api {
   readonly path: RegExp;
-  /** Returns the most output of one answer, if the request bounds it. Another API's field must not lower it. */
-  readonly bound: (body: Json) => number | undefined;
-  /** Creates the reader of one response. It receives each event of a stream, or the whole body. */
-  readonly reader: (body: Json) => (event: Json) => UsageReport;
+  /**
+   * Returns the most tokens of one answer, if the request sets a maximum. It reads only this API's own fields, because
+   * the server would ignore those of another, and a caller could lower its estimate with them.
+   */
+  readonly maxOutput: (body: Json) => number | undefined;
+  /** Creates the reader for the response to one request. */
+  readonly createReader: (body: Json) => EventReader;
   /** Whether it is Ollama's own API. That streams by default, and has its own form of an error. */
   readonly isOllama?: boolean;
 }
 
-function boundIn(...fields: string[]): Api["bound"] {
-  return (body) => largest(body, fields) || undefined;
-}
-
 export const APIS: readonly Api[] = [
+  // OpenAI
   {
     path: /\/completions$/,
-    bound: boundIn("max_completion_tokens", "max_tokens"),
-    reader: createChatReader,
+    maxOutput: (body) => maximumIn(body, ["max_completion_tokens", "max_tokens"]),
+    createReader: createChatReader,
   },
   {
     path: /\/responses(?:\/compact)?$/,
-    bound: boundIn("max_output_tokens"),
-    reader: () => readResponse,
+    maxOutput: (body) => maximumIn(body, ["max_output_tokens"]),
+    createReader: () => readResponsesEvent,
   },
-  { path: /\/v1\/messages$/, bound: boundIn("max_tokens"), reader: createMessageReader },
+  // Anthropic
+  {
+    path: /\/v1\/messages$/,
+    maxOutput: (body) => maximumIn(body, ["max_tokens"]),
+    createReader: createAnthropicReader,
+  },
+  // Ollama
   {
     path: /\/api\/(?:chat|generate)$/,
-    bound: ({ options }) => boundIn("num_predict")(options),
-    reader: () => readOllama,
+    maxOutput: (body) => maximumIn(body.options, ["num_predict"]),
+    createReader: () => readOllamaEvent,
     isOllama: true,
   },
-  { path: /\/api\/embed(?:dings)?$/, bound: () => 0, reader: () => readEmbedding, isOllama: true },
-  { path: /\/embeddings$/, bound: () => 0, reader: () => readEmbedding },
+  {
+    path: /\/api\/embed(?:dings)?$/,
+    maxOutput: () => 0,
+    createReader: () => readEmbedding,
+    isOllama: true,
+  },
+  // OpenAI's embeddings. The first match wins, so they must come after Ollama's.
+  { path: /\/embeddings$/, maxOutput: () => 0, createReader: () => readEmbedding },
 ];
 
 /** POSTs that run no model: counts of tokens, and Ollama's description of a model. */
 export const FREE_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
-/** Returns the facts about a request's output. */
+/** Any path of Ollama's own API, even one that is not counted. */
+export const OLLAMA_PATH = /\/api\/\w+$/;
+
 export function readOutputSettings(
   api: Api,
   body: Json,
-): Pick<Asked, "bound" | "answers" | "isStream"> {
-  const bound = api.bound(body);
-  return {
-    bound,
-    answers: Math.max(largest(body, ["n", "best_of"]) ?? 1, 1) * promptsOf(body),
-    isStream: (body.stream ?? (api.isOllama && bound !== 0)) === true,
-  };
+): Pick<ModelRequest, "maxOutput" | "answers" | "isStream"> {
+  const maxOutput = api.maxOutput(body);
+  const answersPerPrompt = Math.max(largestCount(body, ["n", "best_of"]) ?? 1, 1);
+
+  const isEmbedding = maxOutput === 0;
+  const streamsByDefault = api.isOllama && !isEmbedding;
+  const isStream = (body.stream ?? streamsByDefault) === true;
+
+  return { maxOutput, answers: answersPerPrompt * countPrompts(body), isStream };
 }
 
-function readResponse(event: Json): UsageReport {
+/** A maximum of 0 counts as not set. */
+function maximumIn(settings: Json, fields: readonly string[]): number | undefined {
+  return largestCount(settings, fields) || undefined;
+}
+
+/** Reads OpenAI's Responses API. Some events of a stream carry the response so far, whose text came in deltas. */
+function readResponsesEvent(event: Json): UsageReport {
   const { usage, status, error, model, output } = event.response ?? event;
-  const isFinal = status !== "queued" && status !== "in_progress";
-  // A compaction returns the user's messages too.
-  const items = listOf(event.response ? [] : output).filter(
-    ({ role = "assistant" }) => role === "assistant",
-  );
-  const whole = items.flatMap((item) => [item.arguments, textsOf(item.content)]).join("\n");
+  const wholeText = event.response ? "" : textOfItems(output);
+  const isAudio = /audio/.test(event.type);
+
   return {
     error: event.type === "error" ? event : error,
     model,
-    text: /audio/.test(event.type) ? undefined : (event.delta ?? whole),
+    text: isAudio ? undefined : (event.delta ?? wholeText),
     usage: openAiTokens(usage),
-    isFinal,
+    isFinal: status !== "queued" && status !== "in_progress",
     finishReason: status === "completed" ? "stop" : undefined,
   };
 }
 
-/** Returns the output in the blocks of a whole message. Results of the provider's tools are no output. */
-export function textsOf(blocks: Json): string {
-  return listOf(blocks)
-    .map(({ text, thinking, input }) => textOf(text ?? thinking ?? input))
-    .join("\n");
+function textOfItems(output: Json): string {
+  // A compaction returns the user's messages too. Items without a role, such as calls of tools, are the model's.
+  const generated = objectsIn(output).filter(({ role = "assistant" }) => role === "assistant");
+  return generated.flatMap((item) => [item.arguments, textOfBlocks(item.content)]).join("\n");
 }
 
-function readEmbedding({ usage, prompt_eval_count: ofOllama }: Json): UsageReport {
-  const tokens = openAiTokens(usage ?? { prompt_tokens: ofOllama });
-  return { usage: { ...tokens, output: 0 }, isFinal: true };
+function createAnthropicReader(): EventReader {
+  const usageSoFar: Json = {};
+
+  return (event) => {
+    // The numbers of an event are cumulative, and null if they have not changed.
+    const { delta, usage = event.message?.usage } = event;
+    for (const [field, value] of Object.entries(usage ?? {})) {
+      usageSoFar[field] = value ?? usageSoFar[field];
+    }
+
+    const stopReason = (delta ?? event).stop_reason;
+    return {
+      error: event.error,
+      text: delta?.text ?? delta?.thinking ?? delta?.partial_json ?? textOfBlocks(event.content),
+      usage: usage ? anthropicTokens(usageSoFar) : undefined,
+      isFinal: event.type === "message" || Boolean(stopReason),
+      finishReason: stopReason === "max_tokens" ? "length" : stopReason,
+    };
+  };
 }
 
-function readOllama(event: Json): UsageReport {
+function readOllamaEvent(event: Json): UsageReport {
   return {
     error: event.error,
+    // /api/chat has a message, and /api/generate has the other two fields.
     text: textOf(event.message ?? [event.thinking, event.response]),
     usage: { input: countOf(event.prompt_eval_count), output: countOf(event.eval_count) },
     isFinal: event.done === true,
@@ -97,19 +138,7 @@ function readOllama(event: Json): UsageReport {
   };
 }
 
-function createMessageReader(): (event: Json) => UsageReport {
-  const total: Json = {};
-  return (event) => {
-    const { delta, usage = event.message?.usage } = event;
-    // The numbers of a delta are cumulative, and null if they have not changed.
-    for (const [field, value] of Object.entries(usage ?? {})) total[field] = value ?? total[field];
-    const reason = (delta ?? event).stop_reason;
-    return {
-      error: event.error,
-      text: delta?.text ?? delta?.thinking ?? delta?.partial_json ?? textsOf(event.content),
-      usage: usage && anthropicTokens(total),
-      isFinal: event.type === "message" || Boolean(reason),
-      finishReason: reason === "max_tokens" ? "length" : reason,
-    };
-  };
+function readEmbedding({ usage, prompt_eval_count: ollamaInput }: Json): UsageReport {
+  const tokens = openAiTokens(usage ?? { prompt_tokens: ollamaInput });
+  return { usage: { ...tokens, output: 0 }, isFinal: true };
 }

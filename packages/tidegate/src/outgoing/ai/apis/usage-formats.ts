@@ -1,68 +1,85 @@
-// The formats in which servers report a usage.
+// Converts the token usage that a model's server reports to our own form. In ours, `input` includes cached tokens, and
+// `output` includes reasoning. Servers differ in both, and in their names for the fields.
 
-import { countOf, type Json, listOf, type Tokens } from "../tokens.ts";
+import { countOf, type Json, largestCount, objectsIn } from "../json.ts";
+import type { Tokens } from "../tokens.ts";
 
-/** Reads OpenAI's format, with the other names and sums of compatible servers. */
-export function openAiTokens(usage: Json): Tokens {
-  if (!usage) return {};
-  // Servers put a detail beside the totals, or into an object of its own.
-  const ofInput = { ...usage, ...usage.input_tokens_details, ...usage.prompt_tokens_details };
-  const ofOutput = { ...usage, ...usage.output_tokens_details, ...usage.completion_tokens_details };
-  const prompt = largest(usage, ["prompt_tokens", "input_tokens"]);
-  const completion = largest(usage, ["completion_tokens", "output_tokens"]);
-  const cacheRead = largest(ofInput, CACHE_READS) ?? 0;
-  const cacheWrite = largest(ofInput, CACHE_WRITES) ?? 0;
-  const total = countOf(usage.total_tokens) ?? 0;
-  const rest = Math.max(total - (prompt ?? 0) - (completion ?? 0), 0);
-  if (prompt === undefined) return { input: rest, output: completion };
-  // Some gateways in front of Anthropic leave the cache out of the prompt's count.
-  const cached = cacheRead + cacheWrite;
-  const input = cached > prompt || cached === rest ? prompt + cached : prompt;
-  // xAI and Gemini leave the reasoning out of the completion's count. The total has it.
-  const reasoning = countOf(ofOutput.reasoning_tokens) ?? 0;
-  const withReasoning = (count: number) => (reasoning > count ? count + reasoning : count);
-  return {
-    input,
-    output:
-      completion === undefined && rest === 0
-        ? undefined
-        : Math.max(withReasoning(completion ?? 0), total - input),
-    cacheRead,
-    cacheWrite,
-    cacheWriteLong: countOf(ofInput.cache_write_tokens_details?.ttl_12h_tokens),
-    audioInput: countOf(ofInput.audio_tokens),
-    audioOutput: countOf(ofOutput.audio_tokens),
-  };
-}
-
-const CACHE_READS = [
+const CACHE_READ_FIELDS = [
   "cached_tokens",
   "cache_read_input_tokens",
   "prompt_cache_hit_tokens", // DeepSeek
   "num_cached_tokens", // Mistral
 ];
-const CACHE_WRITES = ["cache_write_tokens", "cache_creation_input_tokens", "cache_creation_tokens"];
+const CACHE_WRITE_FIELDS = [
+  "cache_write_tokens",
+  "cache_creation_input_tokens",
+  "cache_creation_tokens",
+];
 
-/** Returns the largest count in some fields; undefined if none has one. */
-export function largest(object: Json, fields: readonly string[]): number | undefined {
-  const counts = fields.flatMap((field) => countOf(object?.[field]) ?? []);
-  return counts.length === 0 ? undefined : Math.max(...counts);
+/** Reads OpenAI's format, with the variations of compatible servers. */
+export function openAiTokens(usage: Json): Tokens {
+  if (!usage) return {};
+
+  const prompt = largestCount(usage, ["prompt_tokens", "input_tokens"]);
+  const completion = largestCount(usage, ["completion_tokens", "output_tokens"]);
+  const total = countOf(usage.total_tokens) ?? 0;
+
+  // The part of the total that is in neither count.
+  const unexplained = Math.max(total - (prompt ?? 0) - (completion ?? 0), 0);
+  if (prompt === undefined) return { input: unexplained, output: completion };
+
+  // Servers put a detail either beside the totals, or into an object of its own.
+  const inputDetails = { ...usage, ...usage.input_tokens_details, ...usage.prompt_tokens_details };
+  const outputDetails = {
+    ...usage,
+    ...usage.output_tokens_details,
+    ...usage.completion_tokens_details,
+  };
+
+  // Some gateways in front of Anthropic leave the cache out of the prompt's count.
+  const cacheRead = largestCount(inputDetails, CACHE_READ_FIELDS) ?? 0;
+  const cacheWrite = largestCount(inputDetails, CACHE_WRITE_FIELDS) ?? 0;
+  const cached = cacheRead + cacheWrite;
+  const promptExcludesCache = cached > prompt || cached === unexplained;
+  const input = promptExcludesCache ? prompt + cached : prompt;
+
+  // xAI and Gemini leave the reasoning out of the completion's count. That shows in a larger total, or in more
+  // reasoning than the completion could contain.
+  const reasoning = countOf(outputDetails.reasoning_tokens) ?? 0;
+  const stated = completion ?? 0;
+  const withReasoning = reasoning > stated ? stated + reasoning : stated;
+  const isOutputKnown = completion !== undefined || unexplained > 0;
+
+  return {
+    input,
+    output: isOutputKnown ? Math.max(withReasoning, total - input) : undefined,
+    cacheRead,
+    cacheWrite,
+    cacheWriteLong: countOf(inputDetails.cache_write_tokens_details?.ttl_12h_tokens),
+    audioInput: countOf(inputDetails.audio_tokens),
+    audioOutput: countOf(outputDetails.audio_tokens),
+  };
 }
 
-/** Anthropic's input excludes the cache, and its totals exclude two kinds of iterations. */
+/** The steps of a call that Anthropic bills, but leaves out of its totals. */
+const EXTRA_ITERATION = /^(?:compaction|advisor_message)$/;
+
+/** Reads Anthropic's format, whose `input_tokens` excludes the cache. */
 export function anthropicTokens(usage: Json): Tokens {
-  const all = [
-    usage,
-    ...listOf(usage.iterations).filter(({ type }) => /^(?:compaction|advisor_message)$/.test(type)),
-  ];
+  const extraIterations = objectsIn(usage.iterations).filter(({ type }) =>
+    EXTRA_ITERATION.test(type),
+  );
+  const entries = [usage, ...extraIterations];
   const sum = (read: (entry: Json) => unknown) =>
-    all.reduce((tokens, entry) => tokens + (countOf(read(entry)) ?? 0), 0);
+    entries.reduce((total, entry) => total + (countOf(read(entry)) ?? 0), 0);
+
   const cacheRead = sum((entry) => entry.cache_read_input_tokens);
   const cacheWrite = sum((entry) => entry.cache_creation_input_tokens);
+  const isOutputKnown = countOf(usage.output_tokens) !== undefined;
+
   return {
     input: sum((entry) => entry.input_tokens) + cacheRead + cacheWrite,
-    output:
-      countOf(usage.output_tokens) === undefined ? undefined : sum((entry) => entry.output_tokens),
+    output: isOutputKnown ? sum((entry) => entry.output_tokens) : undefined,
     cacheRead,
     cacheWrite,
     cacheWriteLong: sum((entry) => entry.cache_creation?.ephemeral_1h_input_tokens),

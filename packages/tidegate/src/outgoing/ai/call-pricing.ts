@@ -1,0 +1,109 @@
+// Applies the option `prices` to one model call: first to its estimated tokens, and at its end to the measured ones.
+
+import type { PolicyDescription } from "../../limiter.ts";
+import { show } from "../../options/problem.ts";
+import { type CallCost, completeUsage, computeCallCost, mapUnits } from "./call-cost.ts";
+import { DeniedCall } from "./denied-call.ts";
+import {
+  type BudgetOptions,
+  type ModelCall,
+  type Price,
+  type TokenUsage,
+  validatePrice,
+} from "./options.ts";
+import type { Reporter } from "./reporter.ts";
+import type { MeasuredTokens } from "./token-meter.ts";
+import type { Tokens } from "./tokens.ts";
+
+const NO_AUDIO_PRICE =
+  "A call included audio, which was charged at the text price. Add audioInput and audioOutput to the model's price.";
+
+export class CallPricing {
+  readonly estimatedCost: CallCost;
+
+  readonly #call: ModelCall;
+  readonly #options: Pick<BudgetOptions, "prices">;
+  readonly #reporter: Reporter;
+  /** The price for the estimate. If `prices` is a function, it may return another one for the actual usage. */
+  readonly #initialPrice: Price | undefined;
+
+  constructor(
+    call: ModelCall,
+    estimate: Tokens,
+    options: Pick<BudgetOptions, "prices">,
+    reporter: Reporter,
+  ) {
+    this.#call = call;
+    this.#options = options;
+    this.#reporter = reporter;
+    this.#initialPrice = this.#findPrice(completeUsage(estimate));
+    this.estimatedCost = computeCallCost(estimate, this.#initialPrice);
+  }
+
+  get hasPrice(): boolean {
+    return Boolean(this.#initialPrice);
+  }
+
+  /** For a model without a price: warns, and returns an error if the call would escape an enforced limit of money. */
+  handleMissingPrice(policies: readonly PolicyDescription[]): DeniedCall | undefined {
+    const message = `The model ${show(this.#call.model)} has no price; choose another, or add it to the prices option.`;
+    const countingMoney = policies.filter(({ limits }) =>
+      limits.some(({ unit }) => unit === "microdollars"),
+    );
+    if (countingMoney.length > 0 || this.#options.prices) {
+      this.#reporter.warn("TIDEGATE_NO_PRICE", message);
+    }
+
+    const isEnforced = countingMoney.some(({ shadow }) => !shadow);
+    return isEnforced ? new DeniedCall(400, message, null) : undefined;
+  }
+
+  /** Returns the final charge for each budget, given the cost that was reserved under it. */
+  finalCosts(tokens: MeasuredTokens, reservedCosts: readonly CallCost[]): CallCost[] {
+    const likely = this.#costOf(tokens.likely);
+    const min = tokens.min === tokens.likely ? likely : this.#costOf(tokens.min);
+
+    return reservedCosts.map((reserved) =>
+      mapUnits(likely, (amount, unit) => {
+        // An estimate above a limit was lowered for the reservation. The likely cost may still rest on that estimate,
+        // so charge more than was reserved only as far as there is evidence for it.
+        const wasLowered = reserved[unit]! < this.estimatedCost[unit]!;
+        return wasLowered ? Math.max(Math.min(amount, reserved[unit]!), min[unit]!) : amount;
+      }),
+    );
+  }
+
+  #costOf(tokens: Tokens): CallCost {
+    const usage = completeUsage(tokens);
+
+    // The call has already run, so it must be charged even if `prices` now fails or has no price for this usage.
+    let price = this.#initialPrice;
+    try {
+      price = this.#findPrice(usage) ?? price;
+    } catch (error) {
+      this.#reporter.error(error);
+    }
+
+    if (price && lacksAudioPrice(price, usage)) {
+      this.#reporter.warn("TIDEGATE_NO_PRICE", NO_AUDIO_PRICE, "audio");
+    }
+    return computeCallCost(tokens, price);
+  }
+
+  #findPrice(usage: TokenUsage): Price | undefined {
+    const { prices = {} } = this.#options;
+    const { model } = this.#call;
+    if (typeof prices !== "function") {
+      return Object.hasOwn(prices, model) ? prices[model] : undefined;
+    }
+
+    const price = prices(this.#call, usage);
+    if (price !== undefined) validatePrice(model, price);
+    return price;
+  }
+}
+
+function lacksAudioPrice(price: Price, usage: TokenUsage): boolean {
+  const kinds = ["audioInput", "audioOutput"] as const;
+  return kinds.some((kind) => usage[kind] > 0 && price[kind] === undefined);
+}

@@ -1,0 +1,94 @@
+// The state that this process keeps about its calls to another API under one key: which calls are unanswered, how many
+// were denied in a row, and how the API's quotas refill. All times are wall-clock milliseconds.
+
+import { setNewest } from "../../platform/collections.ts";
+import { nowMs } from "../time.ts";
+import type { ApiVerdict } from "./api-verdict.ts";
+import { RefillPattern } from "./refill-pattern.ts";
+import type { StatedQuota } from "./stated-quota.ts";
+
+/** A call between its sending and its response. */
+export interface Flight {
+  readonly sentAt: number;
+  /** The denials in a row before it was sent. Calls that are denied while in flight together thus count only once. */
+  readonly earlierDenials: number;
+}
+
+const MAX_QUOTAS = 16;
+
+/** The backoff starts anew if no call follows its pause within this time. */
+const DENIALS_TTL_MS = 60_000;
+
+export class KeyTraffic {
+  readonly #unanswered = new Set<Flight>();
+  readonly #refillByQuotaId = new Map<string | undefined, RefillPattern>();
+  /** When the newest call was sent that the API has served successfully. */
+  #lastServedAt = 0;
+  #denialsInARow = 0;
+  #denialsExpireAt = 0;
+  #pausedUntil = 0;
+
+  get unansweredCalls(): number {
+    return this.#unanswered.size;
+  }
+
+  /** The end of a pause that only this process keeps, because it could not be stored in the limiter. */
+  get pausedUntil(): number {
+    return this.#pausedUntil;
+  }
+
+  begin(): Flight {
+    const sentAt = nowMs();
+    // The wall clock may have been set back. The new call must still count as newer than all served ones.
+    this.#lastServedAt = Math.min(this.#lastServedAt, sentAt - 1);
+
+    const earlierDenials = sentAt < this.#denialsExpireAt ? this.#denialsInARow : 0;
+    const flight = { sentAt, earlierDenials };
+    this.#unanswered.add(flight);
+    return flight;
+  }
+
+  end(flight: Flight): void {
+    this.#unanswered.delete(flight);
+  }
+
+  /** Records the response to a call, and returns those of its quotas that are still current. */
+  recordResponse({ sentAt, earlierDenials }: Flight, verdict: ApiVerdict): StatedQuota[] {
+    // Responses can overtake each other. If the API has already served a call that was sent after a quota's reset, this
+    // response describes a window that is over.
+    const current = verdict.quotas.filter(
+      ({ resetAfterMs }) => sentAt + resetAfterMs > this.#lastServedAt,
+    );
+    if (verdict.isServed) this.#lastServedAt = Math.max(this.#lastServedAt, sentAt);
+
+    if (verdict.isDenied) {
+      this.#denialsInARow = earlierDenials + 1;
+    } else {
+      this.#denialsInARow = 0;
+      for (const quota of current) this.#recordRefill(quota, sentAt);
+    }
+    return current;
+  }
+
+  /** Returns the milliseconds until a quota has the missing units again. Without observations, that is its reset. */
+  estimateRefillMs(quota: StatedQuota, missingUnits: number): number {
+    return this.#refillByQuotaId.get(quota.id)?.waitMs(quota, missingUnits) ?? quota.resetAfterMs;
+  }
+
+  /** Keeps the count of denials for the calls that follow a pause of this length. */
+  keepDenialsBeyond(pauseMs: number): void {
+    this.#denialsExpireAt = nowMs() + pauseMs + DENIALS_TTL_MS;
+  }
+
+  pauseLocally(pauseMs: number): void {
+    this.#pausedUntil = Math.max(this.#pausedUntil, nowMs() + pauseMs);
+  }
+
+  #recordRefill(quota: StatedQuota, sentAt: number): void {
+    if (!quota.id) return;
+
+    const refill = this.#refillByQuotaId.get(quota.id) ?? new RefillPattern();
+    setNewest(this.#refillByQuotaId, quota.id, refill, MAX_QUOTAS);
+    refill.record(quota, sentAt, nowMs());
+  }
+}
