@@ -1,3 +1,5 @@
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
+
 import assert from "node:assert/strict";
 import { manualClock } from "tidegate";
 import { test, vi } from "vitest";

@@ -1,4 +1,5 @@
 // redisStore({ send }), and a store that leaves no work to timers. test/outside/runtimes has the real clients.
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
 import { createClient, createClientPool } from "redis";

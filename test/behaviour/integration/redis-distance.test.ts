@@ -1,4 +1,5 @@
 // A real Redis behind a proxy that delays all data.
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

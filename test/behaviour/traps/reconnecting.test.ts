@@ -1,5 +1,6 @@
 // Traps of a connection that must be replaced although Redis works: after a failover, an idle timeout, or a pause of
 // the process. Also a Cluster slot that stays in migration.
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

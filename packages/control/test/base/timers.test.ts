@@ -1,3 +1,5 @@
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
+
 import assert from "node:assert/strict";
 import { test, vi } from "vitest";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";

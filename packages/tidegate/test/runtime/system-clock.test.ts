@@ -1,4 +1,5 @@
 // The real clock, on readings that the test sets: smooth, and never more than a second behind a step.
+// Needs its own process: it replaces the clock, which a limiter of an earlier file may still read.
 
 import assert from "node:assert/strict";
 import os from "node:os";

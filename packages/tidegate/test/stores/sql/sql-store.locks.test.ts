@@ -1,4 +1,5 @@
 // Calls on a row that other nodes keep locked.
+// Needs its own process: it replaces the clock, which a limiter of an earlier file may still read.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type PolicyOptions } from "tidegate";

@@ -3,6 +3,7 @@
 //
 // The model is a count for each key, and a FIFO queue of calls with one transaction in flight. A failure rejects the
 // calls of its transaction. A timeout also rejects the calls behind it, which must never be charged.
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";

@@ -1,4 +1,5 @@
 // The timeout of a request to Upstash. test/outside/runtimes has the real client.
+// Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
