@@ -2,2776 +2,3983 @@ local pack, unpackNumbers, find, call = struct.pack, struct.unpack, string.find,
 local time = redis.pcall('TIME')
 if time.err then error('TIME failed: ' .. time.err) end
 local now = time[1] * 1000000 + time[2]
-local given, list = cjson.decode(ARGV[1]), ARGV[2] and cjson.decode(ARGV[2])
+local policies = cjson.decode(ARGV[1])
+local list = ARGV[2] and cjson.decode(ARGV[2])
 local values = call('MGET', unpack(KEYS, 1, list and list[1]))
-local reply, filled = { now, nil, nil, nil, nil }, 1
+local items = { now, nil, nil, nil, nil }
+local length = 1
+local hasSkippedCount = false
 local lastExpiry, lastExpiryText
-local mayPack, endHour = given[1], given[2]
-local leftUs = endHour and endHour * 3600000000 - now
-if leftUs and (leftUs <= 0 or leftUs > 10800000000) then return { now } end
-local nextKey, nextCommand = nil, 2
-do
-  local starts, from, index = list and list[2] == 'T' and {}, 3, 3 + given[3] - 1
-  for position = 1, #values do
-    index = index + 1
-    local costs = given[index]
-    if costs == '' then
-      from, index = index + 1, index + 1 + given[index + 1]
-      costs = given[index]
+if policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 3600000000 - 10800000000) then return { now } end
+local policyAtByKey = list and list[2] == 'T' and {}
+local nextKey = nil
+local policyAt = 3
+local checksAt = 3 + policies[3]
+for position = 1, #values do
+  local costs = policies[checksAt]
+  if costs == '' then
+    policyAt = checksAt + 1
+    checksAt = policyAt + policies[policyAt]
+    costs = policies[checksAt]
+  end
+  checksAt = checksAt + 1
+  if policyAtByKey then policyAtByKey[position] = policyAt end
+  if costs then
+    local stored, replyLength = values[position], length
+    local key_value, key_isDeferred, key_oldEnd, key_newEnd = stored, false, nil, nil
+    local cost, costList, index = 1, nil, 1
+    if costs ~= true then
+      costList = type(costs) == 'table' and costs
+      cost = costList and costList[1] or costs
     end
-    if starts then starts[position] = from end
-    if costs then
-      local stored, cost, n = values[position], 1, 1
-      if costs ~= true then cost = type(costs) == 'table' and costs[1] or costs end
-      local value, isTaking, begin, storedEnd, valueEnd = stored, cost > 0, filled, nil, nil
-      while true do
-        local start = filled
-        local new, at, last = given[from + 1], from + 2, from + given[from] - 1
-        local size, offset, isAllowed, oldEnd, newEnd = value and #value, #new + 1, true, 0, now
-        local kept1, kept2
-        if value and find(value, new, 1, true) ~= 1 then new = nil end
-        while new do
-          local kind = given[at]
-          if kind == 'tb' or kind == 'lb' then
-            local capacity = given[at + 1]
-            local period = given[at + 2]
-            local units = given[at + 3]
-            local part, whole = 0, period
-            if units then
-              part, whole = period % units, (period - period % units) / units
-            else
-              units = 1
-            end
-            local s_1, s_2 = 0, 0
-            if value then
-              if size < offset + 15 then
-                new = nil
-                break
+    while true do
+      do
+        local replyLength2, isTaking = length, cost > 0
+        while true do
+          local header = policies[policyAt + 1]
+          local result_value, result_isAllowed, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds = header, true, 0, now, #header + 1, false
+          if key_value and find(key_value, header, 1, true) ~= 1 then result_value = nil end
+          local pending_first, pending_second = nil, nil
+          local limitAt, lastItemAt = policyAt + 2, policyAt + policies[policyAt] - 1
+          while result_value do
+            local algorithm = policies[limitAt]
+            if algorithm == 'tb' or algorithm == 'lb' then
+              local capacity = policies[limitAt + 1]
+              local periodUs = policies[limitAt + 2]
+              local units = policies[limitAt + 3]
+              local wholeUs, partUs = periodUs, 0
+              if units then
+                partUs = periodUs % units
+                wholeUs = (periodUs - partUs) / units
+              else
+                units = 1
               end
-              s_1, s_2 = unpackNumbers('<dd', value, offset)
-              offset = offset + 16
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
+              local state_1, state_2 = 0, 0
+              if key_value then
+                repeat
+                  if #key_value >= result_offset + 15 then
+                    state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
+                    result_offset = result_offset + 16
+                    if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
+                  end
+                  result_value = nil
+                until true
+                if not result_value then break end
+                local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
+                if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
               end
-              local ends = s_2 % units > 0 and s_1 + 1 or s_1
-              if ends > oldEnd then oldEnd = ends end
-            end
-            repeat
-              local untilFullUs = s_1 - now
-              if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
-              local rest = s_2 % units
-              local ceiling = (s_2 - rest) / units
-              local product = ceiling * part
-              local part2 = product % units
-              local maxUs = ceiling * whole + (product - part2) / units
-              if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
-            until true
-            local us
-            repeat
-              local spare, untilFullUs = capacity - cost, s_1 - now
-              if spare < 0 then
-                us = 2 ^ 1024
-                break
+              repeat
+                local untilFullUs = state_1 - now
+                if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
+                local rest = state_2 % units
+                local ceiling = (state_2 - rest) / units
+                local parts = ceiling * partUs
+                local part = parts % units
+                local maxUs = ceiling * wholeUs + (parts - part) / units
+                if untilFullUs > maxUs or untilFullUs == maxUs and rest > part then state_1, state_2 = now + maxUs, ceiling * units + part end
+              until true
+              local waitUs
+              repeat
+                local spare, untilFullUs = capacity - cost, state_1 - now
+                if spare < 0 then
+                  waitUs = 2 ^ 1024
+                  break
+                end
+                if untilFullUs < spare * wholeUs or cost == 0 then
+                  waitUs = 0
+                  break
+                end
+                local parts = spare * partUs
+                local part = parts % units
+                local spareUs = spare * wholeUs + (parts - part) / units
+                local waitUs2 = untilFullUs - spareUs + (state_2 % units > part and 1 or 0)
+                waitUs = waitUs2 > 0 and waitUs2 or 0
+              until true
+              if waitUs > 0 then
+                result_isAllowed = false
+              elseif isTaking then
+                do
+                  if state_1 < now then state_1, state_2 = now, 0 end
+                  local parts = cost * partUs + state_2 % units
+                  local rest = parts % units
+                  state_1 = state_1 + cost * wholeUs + (parts - rest) / units
+                  state_2 = capacity * units + rest
+                end
               end
-              if untilFullUs < spare * whole or cost == 0 then
-                us = 0
-                break
+              local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
+              if newEnd > result_newEnd then result_newEnd = newEnd end
+              repeat
+                do
+                  local item = 2 * (state_1 - now) or state_1
+                  length = length + 1
+                  items[length] = item
+                end
+                if partUs == 0 then break end
+                length = length + 1
+                items[length] = state_2
+              until true
+              limitAt = limitAt + 4
+              local isLast = limitAt >= lastItemAt
+              if pending_first then
+                result_value = pack('<c0dddd', result_value, pending_first, pending_second, state_1, state_2)
+                pending_first = nil
+              elseif not isLast then
+                pending_first, pending_second = state_1, state_2
+              else
+                result_value = pack('<c0dd', result_value, state_1, state_2)
               end
-              local product = spare * part
-              local sparePart = product % units
-              local spareUs = spare * whole + (product - sparePart) / units
-              local more = 0
-              if s_2 % units > sparePart then more = 1 end
-              local wait = untilFullUs - spareUs + more
-              us = wait > 0 and wait or 0
-            until true
-            if us > 0 then
-              isAllowed = false
-            elseif isTaking then
+              if isLast then break end
+            elseif algorithm == 'sw' then
+              local capacity = policies[limitAt + 1]
+              local windowUs = policies[limitAt + 2]
+              local state_1, state_2, state_3 = 0, 0, 0
+              if key_value then
+                repeat
+                  if #key_value >= result_offset + 23 then
+                    state_1, state_2, state_3 = unpackNumbers('<ddd', key_value, result_offset)
+                    result_offset = result_offset + 24
+                    if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and true then break end
+                  end
+                  result_value = nil
+                until true
+                if not result_value then break end
+                local oldEnd
+                repeat
+                  if state_2 > 0 then
+                    oldEnd = state_1 + 2 * windowUs
+                    break
+                  end
+                  oldEnd = state_3 > 0 and state_1 + windowUs or 0
+                until true
+                if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+              end
               do
-                if s_1 < now then s_1, s_2 = now, 0 end
-                local product = cost * part + s_2 % units
-                local part2 = product % units
-                s_1 = s_1 + cost * whole + (product - part2) / units
-                s_2 = capacity * units + part2
+                local passedUs = now - state_1
+                if passedUs >= windowUs then
+                  state_3 = passedUs < 2 * windowUs and state_2 or 0
+                  state_2 = 0
+                  state_1 = now - now % windowUs
+                elseif passedUs < 0 then
+                  local isEmpty = state_2 == 0 and state_3 == 0
+                  if isEmpty or -passedUs > windowUs then state_1 = now - now % windowUs end
+                end
               end
-            end
-            local ends = s_2 % units > 0 and s_1 + 1 or s_1
-            if ends > newEnd then newEnd = ends end
-            filled, at = filled + 1, at + 4
-            reply[filled] = 2 * (s_1 - now)
-            if not (part == 0) then reply[filled + 1], filled = s_2, filled + 1 end
-            if kept1 then
-              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-            elseif at < last then
-              kept1, kept2 = s_1, s_2
-            else
-              new = pack('<c0dd', new, s_1, s_2)
-            end
-            if at >= last then break end
-          elseif kind == 'sw' then
-            local capacity = given[at + 1]
-            local window = given[at + 2]
-            local s_1, s_2, s_3 = 0, 0, 0
-            if value then
-              if size < offset + 23 then
-                new = nil
-                break
-              end
-              s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
-              offset = offset + 24
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends
+              local waitUs
               repeat
-                if s_2 > 0 then
-                  ends = s_1 + 2 * window
+                if cost > capacity then
+                  waitUs = 2 ^ 1024
                   break
                 end
-                ends = s_3 > 0 and s_1 + window or 0
+                if cost == 0 then
+                  waitUs = 0
+                  break
+                end
+                local windowEnd, previous = state_1 + windowUs, state_3
+                local spare = capacity - cost - state_2
+                if spare < 0 then
+                  windowEnd, previous, spare = windowEnd + windowUs, state_2, capacity - cost
+                elseif previous <= spare or previous * (windowEnd - now) / windowUs <= spare then
+                  waitUs = 0
+                  break
+                end
+                local leftUs = math.floor(spare / previous * windowUs)
+                while previous * leftUs / windowUs > spare do
+                  leftUs = leftUs - 1
+                end
+                while previous * (leftUs + 1) / windowUs <= spare do
+                  leftUs = leftUs + 1
+                end
+                waitUs = windowEnd - leftUs - now
               until true
-              if ends > oldEnd then oldEnd = ends end
-            end
-            do
-              local passed = now - s_1
-              if passed >= window then
-                if passed < 2 * window then
-                  s_3 = s_2
+              if waitUs > 0 then
+                result_isAllowed = false
+              elseif isTaking then state_2 = state_2 + cost end
+              local newEnd
+              repeat
+                if state_2 > 0 then
+                  newEnd = state_1 + 2 * windowUs
+                  break
+                end
+                newEnd = state_3 > 0 and state_1 + windowUs or 0
+              until true
+              if newEnd > result_newEnd then result_newEnd = newEnd end
+              repeat
+                do
+                  local item = 2 * (state_1 - now) or state_1
+                  length = length + 1
+                  items[length] = item
+                end
+                length = length + 1
+                items[length] = state_2
+                length = length + 1
+                items[length] = state_3
+              until true
+              limitAt = limitAt + 3
+              local isLast = limitAt >= lastItemAt
+              if pending_first then
+                result_value = pack('<c0ddddd', result_value, pending_first, pending_second, state_1, state_2, state_3)
+                pending_first = nil
+              else
+                result_value = pack('<c0ddd', result_value, state_1, state_2, state_3)
+              end
+              if isLast then break end
+            elseif algorithm == 'fw' then
+              local capacity = policies[limitAt + 1]
+              local windowUs = policies[limitAt + 2]
+              local gridUs = policies[limitAt + 3]
+              local limit_gridUs = gridUs or windowUs
+              local state_1, state_2 = 0, 0
+              if key_value then
+                repeat
+                  if #key_value >= result_offset + 15 then
+                    state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
+                    result_offset = result_offset + 16
+                    if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
+                  end
+                  result_value = nil
+                until true
+                if not result_value then break end
+                local oldEnd = state_2 > 0 and state_1 + windowUs or 0
+                if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+              end
+              if now - state_1 >= windowUs then state_2 = 0 end
+              if state_2 == 0 or state_1 - now > windowUs then state_1 = now - now % limit_gridUs end
+              local waitUs
+              repeat
+                if cost > capacity then
+                  waitUs = 2 ^ 1024
+                  break
+                end
+                if cost == 0 or state_2 + cost <= capacity then
+                  waitUs = 0
+                  break
+                end
+                waitUs = state_1 + windowUs - now
+              until true
+              if waitUs > 0 then
+                result_isAllowed = false
+              elseif isTaking then state_2 = state_2 + cost end
+              local newEnd = state_2 > 0 and state_1 + windowUs or 0
+              if newEnd > result_newEnd then result_newEnd = newEnd end
+              repeat
+                do
+                  local item = 2 * (state_1 - now) or state_1
+                  length = length + 1
+                  items[length] = item
+                end
+                length = length + 1
+                items[length] = state_2
+              until true
+              limitAt = limitAt + 4
+              local isLast = limitAt >= lastItemAt
+              if pending_first then
+                result_value = pack('<c0dddd', result_value, pending_first, pending_second, state_1, state_2)
+                pending_first = nil
+              elseif not isLast then
+                pending_first, pending_second = state_1, state_2
+              else
+                result_value = pack('<c0dd', result_value, state_1, state_2)
+              end
+              if isLast then break end
+            elseif algorithm == 'cw' then
+              local capacity = policies[limitAt + 1]
+              local start = policies[limitAt + 2]
+              local ends = policies[limitAt + 3]
+              local nextEnd = policies[limitAt + 4]
+              local keepsPrevious = policies[limitAt + 5]
+              if nextEnd and now >= ends then start, ends = ends, nextEnd end
+              local state_1, state_2, state_3, state_4, state_5, state_6 = 0, 0, 0, 0, 0, 0
+              if key_value then
+                repeat
+                  if #key_value >= result_offset + 47 then
+                    state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', key_value, result_offset)
+                    result_offset = result_offset + 48
+                    if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53)) then break end
+                  end
+                  result_value = nil
+                until true
+                if not result_value then break end
+                local oldEnd
+                repeat
+                  local lastReturn = state_6
+                  if state_2 > state_5 and state_3 > lastReturn then lastReturn = state_3 end
+                  if keepsPrevious and lastReturn > 0 then
+                    oldEnd = lastReturn + 1.25 * (state_3 - state_1)
+                    break
+                  end
+                  oldEnd = state_4 > 0 and state_3 > lastReturn and state_3 or lastReturn
+                until true
+                if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+              end
+              if state_3 <= now then
+                local keepsTotal = keepsPrevious and state_3 >= start
+                state_4 = keepsTotal and state_2 - state_5 or 0
+                state_2 = state_5
+              end
+              if state_2 <= state_5 or state_1 > now and state_1 ~= ends then state_1, state_3 = start, ends end
+              if state_5 ~= 0 then
+                do
+                  local hasEnded = state_6 <= now
+                  if hasEnded then
+                    if keepsPrevious and state_6 > state_1 then state_4 = state_5 end
+                    state_2 = state_2 - state_5
+                  end
+                  if hasEnded or state_6 > state_3 + 1.25 * (state_3 - state_1) then state_5, state_6 = 0, 0 end
+                end
+              end
+              local waitUs
+              repeat
+                if cost > capacity then
+                  waitUs = 2 ^ 1024
+                  break
+                end
+                local missing = state_2 + cost - capacity
+                if cost == 0 or missing <= 0 then
+                  waitUs = 0
+                  break
+                end
+                if state_6 < state_3 then
+                  waitUs = (missing <= state_5 and state_6 or state_3) - now
+                  break
+                end
+                waitUs = (missing <= state_2 - state_5 and state_3 or state_6) - now
+              until true
+              if waitUs > 0 then
+                result_isAllowed = false
+              elseif isTaking then state_2 = state_2 + cost end
+              local newEnd
+              repeat
+                local lastReturn = state_6
+                if state_2 > state_5 and state_3 > lastReturn then lastReturn = state_3 end
+                if keepsPrevious and lastReturn > 0 then
+                  newEnd = lastReturn + 1.25 * (state_3 - state_1)
+                  break
+                end
+                newEnd = state_4 > 0 and state_3 > lastReturn and state_3 or lastReturn
+              until true
+              if newEnd > result_newEnd then result_newEnd = newEnd end
+              repeat
+                do
+                  local item = 2 * (state_1 - now) or state_1
+                  length = length + 1
+                  items[length] = item
+                end
+                length = length + 1
+                items[length] = state_2
+                if state_4 == 0 and state_5 == 0 then
+                  do
+                    local item = -state_3
+                    length = length + 1
+                    items[length] = item
+                  end
                 else
-                  s_3 = 0
+                  length = length + 1
+                  items[length] = state_3
+                  length = length + 1
+                  items[length] = state_4
+                  length = length + 1
+                  items[length] = state_5
+                  length = length + 1
+                  items[length] = state_6
                 end
-                s_2 = 0
-                s_1 = now - now % window
-              elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
-            end
-            local us
-            repeat
-              if cost > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              if cost == 0 then
-                us = 0
-                break
-              end
-              local finish, before, spare = s_1 + window, s_3, capacity - cost - s_2
-              if spare < 0 then
-                finish, before, spare = finish + window, s_2, capacity - cost
-              elseif before <= spare or before * (finish - now) / window <= spare then
-                us = 0
-                break
-              end
-              local left = math.floor(spare / before * window)
-              while before * left / window > spare do
-                left = left - 1
-              end
-              while before * (left + 1) / window <= spare do
-                left = left + 1
-              end
-              us = finish - left - now
-            until true
-            if us > 0 then
-              isAllowed = false
-            elseif isTaking then s_2 = s_2 + cost end
-            local ends
-            repeat
-              if s_2 > 0 then
-                ends = s_1 + 2 * window
-                break
-              end
-              ends = s_3 > 0 and s_1 + window or 0
-            until true
-            if ends > newEnd then newEnd = ends end
-            filled, at = filled + 1, at + 3
-            reply[filled] = 2 * (s_1 - now)
-            reply[filled + 1], filled = s_2, filled + 2
-            reply[filled] = s_3
-            if kept1 then
-              new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
-            else
-              new = pack('<c0ddd', new, s_1, s_2, s_3)
-            end
-            if at >= last then break end
-          elseif kind == 'fw' then
-            local capacity = given[at + 1]
-            local window = given[at + 2]
-            local grid = given[at + 3]
-            if not grid then grid = window end
-            local s_1, s_2 = 0, 0
-            if value then
-              if size < offset + 15 then
-                new = nil
-                break
-              end
-              s_1, s_2 = unpackNumbers('<dd', value, offset)
-              offset = offset + 16
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends = s_2 > 0 and s_1 + window or 0
-              if ends > oldEnd then oldEnd = ends end
-            end
-            do
-              local start2 = s_1
-              if now - start2 >= window then s_2 = 0 end
-              if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
-            end
-            local us
-            repeat
-              if cost > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              if cost == 0 or s_2 + cost <= capacity then
-                us = 0
-                break
-              end
-              us = s_1 + window - now
-            until true
-            if us > 0 then
-              isAllowed = false
-            elseif isTaking then s_2 = s_2 + cost end
-            local ends = s_2 > 0 and s_1 + window or 0
-            if ends > newEnd then newEnd = ends end
-            filled, at = filled + 1, at + 4
-            reply[filled] = 2 * (s_1 - now)
-            reply[filled + 1], filled = s_2, filled + 1
-            if kept1 then
-              new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-            elseif at < last then
-              kept1, kept2 = s_1, s_2
-            else
-              new = pack('<c0dd', new, s_1, s_2)
-            end
-            if at >= last then break end
-          elseif kind == 'cw' then
-            local capacity = given[at + 1]
-            local start2 = given[at + 2]
-            local finish = given[at + 3]
-            local following = given[at + 4]
-            local keepsPrevious = given[at + 5]
-            if following and now >= finish then start2, finish = finish, following end
-            local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
-            if value then
-              if size < offset + 47 then
-                new = nil
-                break
-              end
-              s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
-              offset = offset + 48
-              if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
-                new = nil
-                break
-              end
-              local ends
-              repeat
-                local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-                if keepsPrevious and latest > 0 then
-                  ends = latest + 1.25 * (s_3 - s_1)
-                  break
-                end
-                ends = s_4 > 0 and s_3 > latest and s_3 or latest
               until true
-              if ends > oldEnd then oldEnd = ends end
-            end
-            repeat
-              if s_3 <= now then
-                s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
-                s_2 = s_5
+              limitAt = limitAt + 6
+              local isLast = limitAt >= lastItemAt
+              if pending_first then
+                result_value = pack('<c0dddddddd', result_value, pending_first, pending_second, state_1, state_2, state_3, state_4, state_5, state_6)
+                pending_first = nil
+              else
+                result_value = pack('<c0dddddd', result_value, state_1, state_2, state_3, state_4, state_5, state_6)
               end
-              if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
-              if s_5 == 0 then break end
-              if s_6 <= now then
-                if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
-                s_2 = s_2 - s_5
-              end
-              if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
-            until true
-            local us
-            repeat
-              if cost > capacity then
-                us = 2 ^ 1024
-                break
-              end
-              local missing = s_2 + cost - capacity
-              if cost == 0 or missing <= 0 then
-                us = 0
-                break
-              end
-              if s_6 < s_3 then
-                us = (missing <= s_5 and s_6 or s_3) - now
-                break
-              end
-              us = (missing <= s_2 - s_5 and s_3 or s_6) - now
-            until true
-            if us > 0 then
-              isAllowed = false
-            elseif isTaking then s_2 = s_2 + cost end
-            local ends
-            repeat
-              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-              if keepsPrevious and latest > 0 then
-                ends = latest + 1.25 * (s_3 - s_1)
-                break
-              end
-              ends = s_4 > 0 and s_3 > latest and s_3 or latest
-            until true
-            if ends > newEnd then newEnd = ends end
-            filled, at = filled + 1, at + 6
-            reply[filled] = 2 * (s_1 - now)
-            reply[filled + 1], filled = s_2, filled + 5
-            if s_4 == 0 and s_5 == 0 then
-              filled = filled - 3
-              reply[filled] = -s_3
+              if isLast then break end
             else
-              reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
+              error(algorithm)
             end
-            if kept1 then
-              new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
-            else
-              new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
-            end
-            if at >= last then break end
+          end
+          if key_value and #key_value >= result_offset and result_value then
+            repeat
+              local ledgerEnd = #key_value >= result_offset + 23 and (#key_value - result_offset + 1) % 8 == 0 and unpackNumbers('<d', key_value, result_offset)
+              if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
+                result_value = nil
+                break
+              end
+              result_value = result_value .. string.sub(key_value, result_offset)
+              result_mayHaveHolds = ledgerEnd > now and #key_value >= result_offset + 24
+              if ledgerEnd > result_oldEnd then result_oldEnd = ledgerEnd end
+              if ledgerEnd > result_newEnd then result_newEnd = ledgerEnd end
+            until true
+          end
+          if not result_value or result_mayHaveHolds and (not result_isAllowed or cost < 0 or policies[policyAt + policies[policyAt] - 1] == 'watch') then
+            key_isDeferred = true
+            break
+          elseif not result_isAllowed and isTaking and result_value ~= key_value then
+            length, isTaking = replyLength2, false
           else
-            error(kind)
+            if result_isAllowed and cost >= 0 then items[replyLength2 + 1] = items[replyLength2 + 1] + 1 end
+            if cost > 0 and (key_value or result_newEnd > now) then
+              key_value, key_newEnd = result_value, result_newEnd
+              key_oldEnd = key_oldEnd or result_oldEnd
+            end
+            break
           end
         end
-        if value and size >= offset and new then
-          local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
-          new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
-          if new and ends > oldEnd then oldEnd = ends end
-          if new and ends > newEnd then newEnd = ends end
-        end
-        if not new or value and #value >= offset + 24 and unpackNumbers('<d', value, offset) > now and (not isAllowed or cost < 0 or given[from + given[from] - 1] == 'watch') then
-          filled, value = begin, nil
-          break
-        elseif not isAllowed and isTaking and new ~= value then
-          filled, isTaking = start, false
-        else
-          if isAllowed and cost >= 0 then reply[start + 1] = reply[start + 1] + 1 end
-          if cost > 0 and (value or newEnd > now) then value, storedEnd, valueEnd = new, storedEnd or oldEnd, newEnd end
-          if costs == true or costs == cost or n == #costs then break end
-          cost, isTaking, n = costs[n + 1], costs[n + 1] > 0, n + 1
-        end
       end
-      if value and value ~= stored then
-        repeat
-          local key = KEYS[position]
-          if stored and #stored == #value then
-            call('SETRANGE', key, '0', value)
-          elseif value then call('SET', key, value, 'KEEPTTL') end
-          local expiry = valueEnd + -valueEnd % 1000000
-          if storedEnd <= expiry and storedEnd > expiry - 1000000 then break end
+      if not costList or index == #costList or key_isDeferred then break end
+      index = index + 1
+      cost = costList[index]
+    end
+    if key_isDeferred then
+      length = replyLength
+    elseif key_value ~= stored then
+      do
+        local key = KEYS[position]
+        if stored and #stored == #key_value then
+          call('SETRANGE', key, '0', key_value)
+        elseif key_value then call('SET', key, key_value, 'KEEPTTL') end
+        local expiry = key_newEnd + -key_newEnd % 1000000
+        if key_oldEnd > expiry or key_oldEnd <= expiry - 1000000 then
           if expiry ~= lastExpiry then
-            local seconds = expiry / 1000000 + 1
-            lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+            do
+              local seconds = expiry / 1000000 + 1
+              lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+            end
           end
           call('PEXPIREAT', key, lastExpiryText)
-        until true
-      end
-      local isDone = value ~= nil
-      if not isDone then
-        nextKey = position
-        break
+        end
       end
     end
+    if key_isDeferred then
+      nextKey = position
+      break
+    end
   end
-  while starts and not nextKey and list[nextCommand] == 'T' do
-    local last = nextCommand + 3 * list[nextCommand + 1]
-    local number = list[nextCommand + 2] > 0 and list[last + 6]
-    if number and values[number] then break end
-    local first = nextCommand + 3
-    local start, writes, parts = filled, { nil, nil, nil, nil, nil, nil }, ''
-    filled = filled + 1
-    reply[filled] = 1
-    for i = first, last, 3 do
-      filled = filled + 1
-      reply[filled] = 1
-      local from2, value, cost, flags = starts[list[i]], values[list[i]], list[i + 1], filled
-      local new, at, last2 = given[from2 + 1], from2 + 2, from2 + given[from2] - 1
-      local size, offset, isAllowed, oldEnd, newEnd = value and #value, #new + 1, true, 0, now
-      local since, kept1, kept2
-      if number then since = 0 end
-      if value and find(value, new, 1, true) ~= 1 then new = nil end
-      while new do
-        local kind = given[at]
-        if kind == 'tb' or kind == 'lb' then
-          local capacity = given[at + 1]
-          local period = given[at + 2]
-          local units = given[at + 3]
-          local part, whole = 0, period
-          if units then
-            part, whole = period % units, (period - period % units) / units
-          else
-            units = 1
-          end
-          local s_1, s_2 = 0, 0
-          if value then
-            if size < offset + 15 then
-              new = nil
-              break
-            end
-            s_1, s_2 = unpackNumbers('<dd', value, offset)
-            offset = offset + 16
-            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            local ends = s_2 % units > 0 and s_1 + 1 or s_1
-            if ends > oldEnd then oldEnd = ends end
-          end
-          repeat
-            local untilFullUs = s_1 - now
-            if untilFullUs < (s_2 / units - 2) * whole or untilFullUs < 0 then break end
-            local rest = s_2 % units
-            local ceiling = (s_2 - rest) / units
-            local product = ceiling * part
-            local part2 = product % units
-            local maxUs = ceiling * whole + (product - part2) / units
-            if untilFullUs > maxUs or untilFullUs == maxUs and rest > part2 then s_1, s_2 = now + maxUs, ceiling * units + part2 end
-          until true
-          local us
-          repeat
-            local spare, untilFullUs = capacity - cost, s_1 - now
-            if spare < 0 then
-              us = 2 ^ 1024
-              break
-            end
-            if untilFullUs < spare * whole or cost == 0 then
-              us = 0
-              break
-            end
-            local product = spare * part
-            local sparePart = product % units
-            local spareUs = spare * whole + (product - sparePart) / units
-            local more = 0
-            if s_2 % units > sparePart then more = 1 end
-            local wait = untilFullUs - spareUs + more
-            us = wait > 0 and wait or 0
-          until true
-          if us > 0 then
-            isAllowed = false
-          else
-            do
-              if s_1 < now then s_1, s_2 = now, 0 end
-              local product = cost * part + s_2 % units
-              local part2 = product % units
-              s_1 = s_1 + cost * whole + (product - part2) / units
-              s_2 = capacity * units + part2
-            end
-          end
-          local ends = s_2 % units > 0 and s_1 + 1 or s_1
-          if ends > newEnd then newEnd = ends end
-          filled, at = filled + 1, at + 4
-          reply[filled] = s_1
-          reply[filled + 1], filled = s_2, filled + 1
-          if kept1 then
-            new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-          elseif at < last2 then
-            kept1, kept2 = s_1, s_2
-          else
-            new = pack('<c0dd', new, s_1, s_2)
-          end
-          if at >= last2 then break end
-        elseif kind == 'sw' then
-          local capacity = given[at + 1]
-          local window = given[at + 2]
-          local s_1, s_2, s_3 = 0, 0, 0
-          if value then
-            if size < offset + 23 then
-              new = nil
-              break
-            end
-            s_1, s_2, s_3 = unpackNumbers('<ddd', value, offset)
-            offset = offset + 24
-            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            local ends
-            repeat
-              if s_2 > 0 then
-                ends = s_1 + 2 * window
-                break
-              end
-              ends = s_3 > 0 and s_1 + window or 0
-            until true
-            if ends > oldEnd then oldEnd = ends end
-          end
-          do
-            local passed = now - s_1
-            if passed >= window then
-              if passed < 2 * window then
-                s_3 = s_2
-              else
-                s_3 = 0
-              end
-              s_2 = 0
-              s_1 = now - now % window
-            elseif -passed > window or passed < 0 and s_2 == 0 and s_3 == 0 then s_1 = now - now % window end
-          end
-          local us
-          repeat
-            if cost > capacity then
-              us = 2 ^ 1024
-              break
-            end
-            if cost == 0 then
-              us = 0
-              break
-            end
-            local finish, before, spare = s_1 + window, s_3, capacity - cost - s_2
-            if spare < 0 then
-              finish, before, spare = finish + window, s_2, capacity - cost
-            elseif before <= spare or before * (finish - now) / window <= spare then
-              us = 0
-              break
-            end
-            local left = math.floor(spare / before * window)
-            while before * left / window > spare do
-              left = left - 1
-            end
-            while before * (left + 1) / window <= spare do
-              left = left + 1
-            end
-            us = finish - left - now
-          until true
-          if us > 0 then
-            isAllowed = false
-          else
-            s_2 = s_2 + cost
-          end
-          local ends
-          repeat
-            if s_2 > 0 then
-              ends = s_1 + 2 * window
-              break
-            end
-            ends = s_3 > 0 and s_1 + window or 0
-          until true
-          if ends > newEnd then newEnd = ends end
-          filled, at = filled + 1, at + 3
-          reply[filled] = s_1
-          reply[filled + 1], filled = s_2, filled + 2
-          reply[filled] = s_3
-          if kept1 then
-            new, kept1 = pack('<c0ddddd', new, kept1, kept2, s_1, s_2, s_3), nil
-          else
-            new = pack('<c0ddd', new, s_1, s_2, s_3)
-          end
-          if at >= last2 then break end
-        elseif kind == 'fw' then
-          local capacity = given[at + 1]
-          local window = given[at + 2]
-          local grid = given[at + 3]
-          if not grid then grid = window end
-          local s_1, s_2 = 0, 0
-          if value then
-            if size < offset + 15 then
-              new = nil
-              break
-            end
-            s_1, s_2 = unpackNumbers('<dd', value, offset)
-            offset = offset + 16
-            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            local ends = s_2 > 0 and s_1 + window or 0
-            if ends > oldEnd then oldEnd = ends end
-          end
-          do
-            local start2 = s_1
-            if now - start2 >= window then s_2 = 0 end
-            if s_2 == 0 or start2 - now > window then s_1 = now - now % grid end
-          end
-          if number and s_1 > since then since = s_1 end
-          local us
-          repeat
-            if cost > capacity then
-              us = 2 ^ 1024
-              break
-            end
-            if cost == 0 or s_2 + cost <= capacity then
-              us = 0
-              break
-            end
-            us = s_1 + window - now
-          until true
-          if us > 0 then
-            isAllowed = false
-          else
-            s_2 = s_2 + cost
-          end
-          local ends = s_2 > 0 and s_1 + window or 0
-          if ends > newEnd then newEnd = ends end
-          filled, at = filled + 1, at + 4
-          reply[filled] = s_1
-          reply[filled + 1], filled = s_2, filled + 1
-          if kept1 then
-            new, kept1 = pack('<c0dddd', new, kept1, kept2, s_1, s_2), nil
-          elseif at < last2 then
-            kept1, kept2 = s_1, s_2
-          else
-            new = pack('<c0dd', new, s_1, s_2)
-          end
-          if at >= last2 then break end
-        elseif kind == 'cw' then
-          local capacity = given[at + 1]
-          local start2 = given[at + 2]
-          local finish = given[at + 3]
-          local following = given[at + 4]
-          local keepsPrevious = given[at + 5]
-          if following and now >= finish then start2, finish = finish, following end
-          local s_1, s_2, s_3, s_4, s_5, s_6 = 0, 0, 0, 0, 0, 0
-          if value then
-            if size < offset + 47 then
-              new = nil
-              break
-            end
-            s_1, s_2, s_3, s_4, s_5, s_6 = unpackNumbers('<dddddd', value, offset)
-            offset = offset + 48
-            if not (s_1 >= 0 and s_1 < 2 ^ 53 and s_2 >= 0 and s_2 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            if not (s_3 >= 0 and s_3 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            if not (s_4 >= 0 and s_4 < 2 ^ 53 and s_5 >= 0 and s_5 < 2 ^ 53 and s_6 >= 0 and s_6 < 2 ^ 53) then
-              new = nil
-              break
-            end
-            local ends
-            repeat
-              local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-              if keepsPrevious and latest > 0 then
-                ends = latest + 1.25 * (s_3 - s_1)
-                break
-              end
-              ends = s_4 > 0 and s_3 > latest and s_3 or latest
-            until true
-            if ends > oldEnd then oldEnd = ends end
-          end
-          repeat
-            if s_3 <= now then
-              s_4 = keepsPrevious and s_3 >= start2 and s_2 - s_5 or 0
-              s_2 = s_5
-            end
-            if s_2 <= s_5 or s_1 > now and s_1 ~= finish then s_1, s_3 = start2, finish end
-            if s_5 == 0 then break end
-            if s_6 <= now then
-              if keepsPrevious and s_6 > s_1 then s_4 = s_5 end
-              s_2 = s_2 - s_5
-            end
-            if s_6 <= now or s_6 > s_3 + 1.25 * (s_3 - s_1) then s_5, s_6 = 0, 0 end
-          until true
-          if number and s_1 > since then since = s_1 end
-          local us
-          repeat
-            if cost > capacity then
-              us = 2 ^ 1024
-              break
-            end
-            local missing = s_2 + cost - capacity
-            if cost == 0 or missing <= 0 then
-              us = 0
-              break
-            end
-            if s_6 < s_3 then
-              us = (missing <= s_5 and s_6 or s_3) - now
-              break
-            end
-            us = (missing <= s_2 - s_5 and s_3 or s_6) - now
-          until true
-          if us > 0 then
-            isAllowed = false
-          else
-            s_2 = s_2 + cost
-          end
-          local ends
-          repeat
-            local latest = s_2 > s_5 and s_3 > s_6 and s_3 or s_6
-            if keepsPrevious and latest > 0 then
-              ends = latest + 1.25 * (s_3 - s_1)
-              break
-            end
-            ends = s_4 > 0 and s_3 > latest and s_3 or latest
-          until true
-          if ends > newEnd then newEnd = ends end
-          filled, at = filled + 1, at + 6
-          reply[filled] = s_1
-          reply[filled + 1], filled = s_2, filled + 5
-          reply[filled - 3], reply[filled - 2], reply[filled - 1], reply[filled] = s_3, s_4, s_5, s_6
-          if kept1 then
-            new, kept1 = pack('<c0dddddddd', new, kept1, kept2, s_1, s_2, s_3, s_4, s_5, s_6), nil
-          else
-            new = pack('<c0dddddd', new, s_1, s_2, s_3, s_4, s_5, s_6)
-          end
-          if at >= last2 then break end
+end
+local policyAtByKey2 = not nextKey and policyAtByKey
+local commandAt = 2
+while policyAtByKey2 and list[commandAt] == 'T' do
+  local argumentsAt, argumentCount = commandAt + 3 + 3 * list[commandAt + 1], list[commandAt + 2]
+  local recordPosition = argumentCount > 0 and list[argumentsAt + 3]
+  local isRetry = recordPosition and values[recordPosition]
+  if isRetry then break end
+  local partsAt = commandAt + 3
+  local replyLength, isTaken = length, true
+  local ttlUs = recordPosition and list[argumentsAt + 4]
+  local writes = { nil, nil, nil, nil, nil, nil }
+  local recordedParts = ''
+  length = length + 1
+  items[length] = 1
+  for partAt = partsAt, argumentsAt - 1, 3 do
+    local position, cost = list[partAt], list[partAt + 1]
+    local policyAt2, oldValue = policyAtByKey2[position], values[position]
+    do
+      local item = recordPosition and 9 or 1
+      length = length + 1
+      items[length] = item
+    end
+    local answerAt = length
+    local header = policies[policyAt2 + 1]
+    local result_value, result_isAllowed, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart = header, true, 0, now, #header + 1, false, 0
+    if oldValue and find(oldValue, header, 1, true) ~= 1 then result_value = nil end
+    local pending_first, pending_second = nil, nil
+    local limitAt, lastItemAt = policyAt2 + 2, policyAt2 + policies[policyAt2] - 1
+    while result_value do
+      local algorithm = policies[limitAt]
+      if algorithm == 'tb' or algorithm == 'lb' then
+        local capacity = policies[limitAt + 1]
+        local periodUs = policies[limitAt + 2]
+        local units = policies[limitAt + 3]
+        local wholeUs, partUs = periodUs, 0
+        if units then
+          partUs = periodUs % units
+          wholeUs = (periodUs - partUs) / units
         else
-          error(kind)
+          units = 1
         end
-      end
-      if value and size >= offset and new then
-        local ends = size >= offset + 23 and (size - offset) % 8 == 7 and unpackNumbers('<d', value, offset)
-        new = ends and ends >= 0 and ends < 2 ^ 53 and new .. string.sub(value, offset)
-        if new and ends > oldEnd then oldEnd = ends end
-        if new and ends > newEnd then newEnd = ends end
-      end
-      local new2, newEnd2 = new, newEnd
-      if number and new2 and isAllowed then
-        local ends, resetAt, begin, finish
+        local state_1, state_2 = 0, 0
+        if oldValue then
+          repeat
+            if #oldValue >= result_offset + 15 then
+              state_1, state_2 = unpackNumbers('<dd', oldValue, result_offset)
+              result_offset = result_offset + 16
+              if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
+            end
+            result_value = nil
+          until true
+          if not result_value then break end
+          local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
+          if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+        end
         repeat
-          if not value or #value < offset then
-            ends, resetAt, begin, finish = 0, 0, 1, 0
-            break
-          end
-          if #value < offset + 23 then
-            ends, resetAt, begin, finish = nil
-            break
-          end
-          local ends2, resetAt2, count = unpackNumbers('<ddd', value, offset)
-          local isRead = count >= 0 and count % 1 == 0 and ends2 >= 0 and ends2 < 2 ^ 53 and resetAt2 >= 0 and resetAt2 < 2 ^ 53
-          if not (isRead and offset + 23 + 40 * count == #value) then
-            ends, resetAt, begin, finish = nil
-            break
-          end
-          if ends2 <= now then
-            ends, resetAt, begin, finish = ends2, 0, 1, 0
-            break
-          end
-          ends, resetAt, begin, finish = ends2, resetAt2, offset + 24, #value
+          local untilFullUs = state_1 - now
+          if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
+          local rest = state_2 % units
+          local ceiling = (state_2 - rest) / units
+          local parts = ceiling * partUs
+          local part = parts % units
+          local maxUs = ceiling * wholeUs + (parts - part) / units
+          if untilFullUs > maxUs or untilFullUs == maxUs and rest > part then state_1, state_2 = now + maxUs, ceiling * units + part end
         until true
-        if not ends then
-          filled = start
+        local waitUs
+        repeat
+          local spare, untilFullUs = capacity - cost, state_1 - now
+          if spare < 0 then
+            waitUs = 2 ^ 1024
+            break
+          end
+          if untilFullUs < spare * wholeUs or cost == 0 then
+            waitUs = 0
+            break
+          end
+          local parts = spare * partUs
+          local part = parts % units
+          local spareUs = spare * wholeUs + (parts - part) / units
+          local waitUs2 = untilFullUs - spareUs + (state_2 % units > part and 1 or 0)
+          waitUs = waitUs2 > 0 and waitUs2 or 0
+        until true
+        if waitUs > 0 then
+          result_isAllowed = false
+        else
+          do
+            if state_1 < now then state_1, state_2 = now, 0 end
+            local parts = cost * partUs + state_2 % units
+            local rest = parts % units
+            state_1 = state_1 + cost * wholeUs + (parts - rest) / units
+            state_2 = capacity * units + rest
+          end
+        end
+        local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
+        if newEnd > result_newEnd then result_newEnd = newEnd end
+        repeat
+          length = length + 1
+          items[length] = state_1
+          length = length + 1
+          items[length] = state_2
+        until true
+        limitAt = limitAt + 4
+        local isLast = limitAt >= lastItemAt
+        if pending_first then
+          result_value = pack('<c0dddd', result_value, pending_first, pending_second, state_1, state_2)
+          pending_first = nil
+        elseif not isLast then
+          pending_first, pending_second = state_1, state_2
+        else
+          result_value = pack('<c0dd', result_value, state_1, state_2)
+        end
+        if isLast then break end
+      elseif algorithm == 'sw' then
+        local capacity = policies[limitAt + 1]
+        local windowUs = policies[limitAt + 2]
+        local state_1, state_2, state_3 = 0, 0, 0
+        if oldValue then
+          repeat
+            if #oldValue >= result_offset + 23 then
+              state_1, state_2, state_3 = unpackNumbers('<ddd', oldValue, result_offset)
+              result_offset = result_offset + 24
+              if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and true then break end
+            end
+            result_value = nil
+          until true
+          if not result_value then break end
+          local oldEnd
+          repeat
+            if state_2 > 0 then
+              oldEnd = state_1 + 2 * windowUs
+              break
+            end
+            oldEnd = state_3 > 0 and state_1 + windowUs or 0
+          until true
+          if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+        end
+        do
+          local passedUs = now - state_1
+          if passedUs >= windowUs then
+            state_3 = passedUs < 2 * windowUs and state_2 or 0
+            state_2 = 0
+            state_1 = now - now % windowUs
+          elseif passedUs < 0 then
+            local isEmpty = state_2 == 0 and state_3 == 0
+            if isEmpty or -passedUs > windowUs then state_1 = now - now % windowUs end
+          end
+        end
+        local waitUs
+        repeat
+          if cost > capacity then
+            waitUs = 2 ^ 1024
+            break
+          end
+          if cost == 0 then
+            waitUs = 0
+            break
+          end
+          local windowEnd, previous = state_1 + windowUs, state_3
+          local spare = capacity - cost - state_2
+          if spare < 0 then
+            windowEnd, previous, spare = windowEnd + windowUs, state_2, capacity - cost
+          elseif previous <= spare or previous * (windowEnd - now) / windowUs <= spare then
+            waitUs = 0
+            break
+          end
+          local leftUs = math.floor(spare / previous * windowUs)
+          while previous * leftUs / windowUs > spare do
+            leftUs = leftUs - 1
+          end
+          while previous * (leftUs + 1) / windowUs <= spare do
+            leftUs = leftUs + 1
+          end
+          waitUs = windowEnd - leftUs - now
+        until true
+        if waitUs > 0 then
+          result_isAllowed = false
+        else
+          state_2 = state_2 + cost
+        end
+        local newEnd
+        repeat
+          if state_2 > 0 then
+            newEnd = state_1 + 2 * windowUs
+            break
+          end
+          newEnd = state_3 > 0 and state_1 + windowUs or 0
+        until true
+        if newEnd > result_newEnd then result_newEnd = newEnd end
+        repeat
+          length = length + 1
+          items[length] = state_1
+          length = length + 1
+          items[length] = state_2
+          length = length + 1
+          items[length] = state_3
+        until true
+        limitAt = limitAt + 3
+        local isLast = limitAt >= lastItemAt
+        if pending_first then
+          result_value = pack('<c0ddddd', result_value, pending_first, pending_second, state_1, state_2, state_3)
+          pending_first = nil
+        else
+          result_value = pack('<c0ddd', result_value, state_1, state_2, state_3)
+        end
+        if isLast then break end
+      elseif algorithm == 'fw' then
+        local capacity = policies[limitAt + 1]
+        local windowUs = policies[limitAt + 2]
+        local gridUs = policies[limitAt + 3]
+        local limit_gridUs = gridUs or windowUs
+        local state_1, state_2 = 0, 0
+        if oldValue then
+          repeat
+            if #oldValue >= result_offset + 15 then
+              state_1, state_2 = unpackNumbers('<dd', oldValue, result_offset)
+              result_offset = result_offset + 16
+              if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
+            end
+            result_value = nil
+          until true
+          if not result_value then break end
+          local oldEnd = state_2 > 0 and state_1 + windowUs or 0
+          if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+        end
+        if now - state_1 >= windowUs then state_2 = 0 end
+        if state_2 == 0 or state_1 - now > windowUs then state_1 = now - now % limit_gridUs end
+        local waitUs
+        repeat
+          if cost > capacity then
+            waitUs = 2 ^ 1024
+            break
+          end
+          if cost == 0 or state_2 + cost <= capacity then
+            waitUs = 0
+            break
+          end
+          waitUs = state_1 + windowUs - now
+        until true
+        if waitUs > 0 then
+          result_isAllowed = false
+        else
+          state_2 = state_2 + cost
+        end
+        local newEnd = state_2 > 0 and state_1 + windowUs or 0
+        if newEnd > result_newEnd then result_newEnd = newEnd end
+        if recordPosition and state_1 > result_periodStart then result_periodStart = state_1 end
+        repeat
+          length = length + 1
+          items[length] = state_1
+          length = length + 1
+          items[length] = state_2
+        until true
+        limitAt = limitAt + 4
+        local isLast = limitAt >= lastItemAt
+        if pending_first then
+          result_value = pack('<c0dddd', result_value, pending_first, pending_second, state_1, state_2)
+          pending_first = nil
+        elseif not isLast then
+          pending_first, pending_second = state_1, state_2
+        else
+          result_value = pack('<c0dd', result_value, state_1, state_2)
+        end
+        if isLast then break end
+      elseif algorithm == 'cw' then
+        local capacity = policies[limitAt + 1]
+        local start = policies[limitAt + 2]
+        local ends = policies[limitAt + 3]
+        local nextEnd = policies[limitAt + 4]
+        local keepsPrevious = policies[limitAt + 5]
+        if nextEnd and now >= ends then start, ends = ends, nextEnd end
+        local state_1, state_2, state_3, state_4, state_5, state_6 = 0, 0, 0, 0, 0, 0
+        if oldValue then
+          repeat
+            if #oldValue >= result_offset + 47 then
+              state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', oldValue, result_offset)
+              result_offset = result_offset + 48
+              if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53)) then break end
+            end
+            result_value = nil
+          until true
+          if not result_value then break end
+          local oldEnd
+          repeat
+            local lastReturn = state_6
+            if state_2 > state_5 and state_3 > lastReturn then lastReturn = state_3 end
+            if keepsPrevious and lastReturn > 0 then
+              oldEnd = lastReturn + 1.25 * (state_3 - state_1)
+              break
+            end
+            oldEnd = state_4 > 0 and state_3 > lastReturn and state_3 or lastReturn
+          until true
+          if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
+        end
+        if state_3 <= now then
+          local keepsTotal = keepsPrevious and state_3 >= start
+          state_4 = keepsTotal and state_2 - state_5 or 0
+          state_2 = state_5
+        end
+        if state_2 <= state_5 or state_1 > now and state_1 ~= ends then state_1, state_3 = start, ends end
+        if state_5 ~= 0 then
+          do
+            local hasEnded = state_6 <= now
+            if hasEnded then
+              if keepsPrevious and state_6 > state_1 then state_4 = state_5 end
+              state_2 = state_2 - state_5
+            end
+            if hasEnded or state_6 > state_3 + 1.25 * (state_3 - state_1) then state_5, state_6 = 0, 0 end
+          end
+        end
+        local waitUs
+        repeat
+          if cost > capacity then
+            waitUs = 2 ^ 1024
+            break
+          end
+          local missing = state_2 + cost - capacity
+          if cost == 0 or missing <= 0 then
+            waitUs = 0
+            break
+          end
+          if state_6 < state_3 then
+            waitUs = (missing <= state_5 and state_6 or state_3) - now
+            break
+          end
+          waitUs = (missing <= state_2 - state_5 and state_3 or state_6) - now
+        until true
+        if waitUs > 0 then
+          result_isAllowed = false
+        else
+          state_2 = state_2 + cost
+        end
+        local newEnd
+        repeat
+          local lastReturn = state_6
+          if state_2 > state_5 and state_3 > lastReturn then lastReturn = state_3 end
+          if keepsPrevious and lastReturn > 0 then
+            newEnd = lastReturn + 1.25 * (state_3 - state_1)
+            break
+          end
+          newEnd = state_4 > 0 and state_3 > lastReturn and state_3 or lastReturn
+        until true
+        if newEnd > result_newEnd then result_newEnd = newEnd end
+        if recordPosition and state_1 > result_periodStart then result_periodStart = state_1 end
+        repeat
+          length = length + 1
+          items[length] = state_1
+          length = length + 1
+          items[length] = state_2
+          length = length + 1
+          items[length] = state_3
+          length = length + 1
+          items[length] = state_4
+          length = length + 1
+          items[length] = state_5
+          length = length + 1
+          items[length] = state_6
+        until true
+        limitAt = limitAt + 6
+        local isLast = limitAt >= lastItemAt
+        if pending_first then
+          result_value = pack('<c0dddddddd', result_value, pending_first, pending_second, state_1, state_2, state_3, state_4, state_5, state_6)
+          pending_first = nil
+        else
+          result_value = pack('<c0dddddd', result_value, state_1, state_2, state_3, state_4, state_5, state_6)
+        end
+        if isLast then break end
+      else
+        error(algorithm)
+      end
+    end
+    if oldValue and #oldValue >= result_offset and result_value then
+      repeat
+        local ledgerEnd = #oldValue >= result_offset + 23 and (#oldValue - result_offset + 1) % 8 == 0 and unpackNumbers('<d', oldValue, result_offset)
+        if not (ledgerEnd and (ledgerEnd >= 0 and ledgerEnd < 2 ^ 53)) then
+          result_value = nil
           break
         end
-        local ttlUs, head = list[last + 7], value and string.sub(new2, 1, offset - 1) or new2
+        result_value = result_value .. string.sub(oldValue, result_offset)
+        result_mayHaveHolds = ledgerEnd > now and #oldValue >= result_offset + 24
+        if ledgerEnd > result_oldEnd then result_oldEnd = ledgerEnd end
+        if ledgerEnd > result_newEnd then result_newEnd = ledgerEnd end
+      until true
+    end
+    if recordPosition and result_value and result_isAllowed then
+      repeat
+        local ledgerEnd, resetAt, oldEntries
+        repeat
+          if not oldValue or #oldValue < result_offset then
+            ledgerEnd, resetAt, oldEntries = 0, 0, ''
+            break
+          end
+          local ends, resetAt2, refundsAt
+          repeat
+            if not (#oldValue >= result_offset + 23 and (#oldValue - result_offset + 1) % 8 == 0) then
+              ends, resetAt2, refundsAt = nil
+              break
+            end
+            local ends2, resetAt3, count = unpackNumbers('<ddd', oldValue, result_offset)
+            local refundsAt2 = result_offset + 24 + 40 * count
+            local hasValidCount = count >= 0 and count % 1 == 0 and refundsAt2 <= #oldValue + 1
+            if not (hasValidCount and (ends2 >= 0 and ends2 < 2 ^ 53) and (resetAt3 >= 0 and resetAt3 < 2 ^ 53)) then
+              ends, resetAt2, refundsAt = nil
+              break
+            end
+            ends, resetAt2, refundsAt = ends2, resetAt3, refundsAt2
+          until true
+          if not ends or refundsAt <= #oldValue then
+            ledgerEnd, resetAt, oldEntries = nil
+            break
+          end
+          if ends <= now then
+            ledgerEnd, resetAt, oldEntries = ends, 0, ''
+            break
+          end
+          ledgerEnd, resetAt, oldEntries = ends, resetAt2, string.sub(oldValue, result_offset + 24)
+        until true
+        if not ledgerEnd then
+          result_value = nil
+          break
+        end
+        local hold_ends = now + ttlUs
         local entries, isAdded
         repeat
-          local ends2 = now + ttlUs
-          local kept, others, total, holdEnd = '', 0, cost, ends2 + -ends2 % ttlUs
-          for position = begin, finish, 40 do
-            local at2, _, held, entryEnd, name = unpackNumbers('<ddddc8', value, position)
+          local ownEnd = hold_ends + -hold_ends % ttlUs
+          local ownUnits, kept, otherHolds = cost, '', 0
+          for offset = 1, #oldEntries, 40 do
+            local periodStart, _, units, ends, name = unpackNumbers('<ddddc8', oldEntries, offset)
             local isHold = name == '        '
-            if isHold and entryEnd == holdEnd and at2 == since then
-              total = total + held
-            elseif not isHold or entryEnd > now then
-              kept = kept .. string.sub(value, position, position + 40 - 1)
-              if isHold then others = others + 1 end
+            if isHold and ends == ownEnd and periodStart == result_periodStart then
+              ownUnits = ownUnits + units
+            elseif not isHold or ends > now then
+              kept = kept .. string.sub(oldEntries, offset, offset + 40 - 1)
+              otherHolds = otherHolds + (isHold and 1 or 0)
             end
           end
-          if total <= 0 or others >= 128 then
+          if ownUnits <= 0 or otherHolds >= 128 then
             entries, isAdded = kept, false
             break
           end
-          entries, isAdded = kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
+          entries, isAdded = kept .. pack('<ddddc8', result_periodStart, 0, ownUnits, ownEnd, '        '), true
         until true
-        if ends < now + ttlUs then ends = now + ttlUs end
-        if ends > newEnd2 then newEnd2 = ends end
-        new2 = isAdded and head .. pack('<ddd', ends, resetAt, #entries / 40) .. entries
-        reply[flags], reply[filled + 1], filled = 9, since, filled + 1
-        local rules = string.sub(given[from2 + 1], (find(given[from2 + 1], '@', 1, true) or 0) + 1, -2)
-        local key = KEYS[list[i]]
-        local count = filled - flags + 1
-        local text = pack('<Hc0sdH' .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, flags, filled))
-        parts = parts .. text
-      end
-      if not (new2 and isAllowed) then
-        filled = start
-        break
-      end
-      writes[i - first + 1], writes[i - first + 2], writes[i - first + 3] = new2, newEnd2, oldEnd
-    end
-    for i = first, filled > start and last or 0, 3 do
-      repeat
-        local key = KEYS[list[i]]
-        local written = writes[i - first + 1]
-        local unused = writes[i - first + 2]
-        local before = writes[i - first + 3]
-        local stored = values[list[i]]
-        if stored and #stored == #written then
-          call('SETRANGE', key, '0', written)
-        elseif written then call('SET', key, written, 'KEEPTTL') end
-        local expiry = unused + -unused % 1000000
-        if before <= expiry and before > expiry - 1000000 then break end
-        if expiry ~= lastExpiry then
-          local seconds = expiry / 1000000 + 1
-          lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
-        end
-        call('PEXPIREAT', key, lastExpiryText)
+        if hold_ends > ledgerEnd then ledgerEnd = hold_ends end
+        if ledgerEnd > result_newEnd then result_newEnd = ledgerEnd end
+        local states = oldValue and string.sub(result_value, 1, result_offset - 1) or result_value
+        local ledgerHead = pack('<ddd', ledgerEnd, resetAt, #entries / 40)
+        result_value = isAdded and states .. ledgerHead .. entries
       until true
-      values[list[i]] = writes[i - first + 1]
     end
-    if number and filled > start then
+    if not (result_value and result_isAllowed) then
+      isTaken = false
+      break
+    end
+    if recordPosition then
+      length = length + 1
+      items[length] = result_periodStart
+      local header2 = policies[policyAt2 + 1]
+      local choiceEnd = find(header2, '@', 1, true) or 0
+      local rules = string.sub(header2, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header2, 1, choiceEnd - 1) or ''
+      local keyName = KEYS[position]
+      local count = length - answerAt + 1
+      local format = '<Hc0sdH' .. string.rep('d', count)
+      local recordedPart = pack(format, #keyName, keyName, rules, cost, count, unpack(items, answerAt, length))
+      recordedParts = recordedParts .. recordedPart
+    end
+    local slot = partAt - partsAt
+    writes[slot + 1] = result_value
+    writes[slot + 2] = result_newEnd
+    writes[slot + 3] = result_oldEnd
+  end
+  if isTaken then
+    for partAt = partsAt, argumentsAt - 1, 3 do
+      local position, slot = list[partAt], partAt - partsAt
+      local value = writes[slot + 1]
       do
-        local ttlUs = list[last + 7]
-        local asked = list[last + 8]
-        local hash = list[last + 9]
-        local value = pack('<c1ddddss', 'A', now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-        values[number] = value
-        call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+        local key = KEYS[position]
+        local newEnd = writes[slot + 2]
+        local oldEnd = writes[slot + 3]
+        local oldValue = values[position]
+        if oldValue and #oldValue == #value then
+          call('SETRANGE', key, '0', value)
+        elseif value then call('SET', key, value, 'KEEPTTL') end
+        local expiry = newEnd + -newEnd % 1000000
+        if oldEnd > expiry or oldEnd <= expiry - 1000000 then
+          if expiry ~= lastExpiry then
+            do
+              local seconds = expiry / 1000000 + 1
+              lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+            end
+          end
+          call('PEXPIREAT', key, lastExpiryText)
+        end
+      end
+      values[position] = value
+    end
+    if recordPosition then
+      local request, hash = list[argumentsAt + 5], list[argumentsAt + 6]
+      do
+        local head = pack('<c1ddddss', 'A', now + ttlUs, ttlUs, now, #recordedParts, request, hash)
+        do
+          local value = head .. recordedParts
+          values[recordPosition] = value
+          call('SET', KEYS[recordPosition], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+        end
       end
     end
-    local isTaken = filled > start
-    if not isTaken then break end
-    nextCommand = last + 3 + list[nextCommand + 2]
+  else
+    length = replyLength
   end
+  if not isTaken then break end
+  commandAt = argumentsAt + argumentCount
 end
-if nextKey or list and list[nextCommand] then
-  local scored, scoreText
-  local knownKinds = { tb = nil }
-  local NO_METADATA = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
-  local policyOf = { nil }
-  local states, peeked = { nil }, {}
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+if nextKey or list and list[commandAt] then
+  local cachedInstant, cachedScore
+  local definedByCode = { tb = nil }
+  local changed = { nil }
+  local peeked = {}
+  local NONE = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
+  local byKey = { nil }
+  local checksByKey = { nil }
+  local hasAnyThresholds = false
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 86 then
-      if n <= 59 then
-        if n <= 45 then
-          if n <= 37 then
-            if n <= 22 then
-              if n <= 12 then
-                F[1] = function() -- runCommands
-                  local from, isWatched = 3, false
-                  while given[from] do
-                    local policy = F[2](from) -- readPolicy
-                    isWatched = isWatched or policy.isWatched
-                    from = #policyOf + policy.shift + 2
-                  end
-                  for position = nextKey or 1, nextKey and #policyOf or 0 do
-                    local costs = given[position + policyOf[position].shift]
-                    if costs then F[109](position, costs) end -- checkAny
-                  end
-                  local at = nextCommand
-                  while list and list[at] do
-                    local letter, first, last = list[at], at + 3, at + 3 * list[at + 1]
-                    at = last + 3 + list[at + 2]
-                    local run = (letter == 't' or letter == 'T') and F[13] or letter == 's' and F[27] or letter == 'c' and F[141] or letter == 'e' and F[132] or letter == 'g' and F[110] or letter == 'z' and F[135] or letter == 'b' and F[111] or letter == 'u' and F[113] or F[112] -- take, settle, takeOrCharge, extend, give, reset, blockKey, readUsage, peekKey
-                    local levels
-                    for i = first, isWatched and last or 0, 3 do
-                      levels = F[75](levels, list[i]) -- addLevels
-                    end
-                    run(first, last, unpack(list, last + 3, at - 1))
-                    for i = first, levels and last or 0, 3 do
-                      F[75](levels, list[i]) -- addLevels
-                    end
-                    if levels then F[76](levels) end -- pushLevels
-                  end
-                  for position = 1, #policyOf do
-                    if states[position] then F[8](states[position]) end -- writeState
-                  end
-                  if reply.hasSkipped then F[11]('!?') end -- push
-                end
-                F[2] = function(from) -- readPolicy
-                  local header, at, last, width = given[from + 1], from + 2, from + given[from], 0
-                  local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
-                  local choice, rules = chosen > 0 and string.sub(header, 1, chosen - 1) or '', string.sub(header, chosen + 1, -2)
-                  local policy = { header = header, choice = choice, rules = rules, limits = limits, kinds = kinds, ats = ats, marks = marks, metadata = choice == '' and NO_METADATA or { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }, shift = last - 1 - #policyOf, blockUs = 0, width = 0, length = 0, format = '' }
-                  local i = 0
-                  while at < last do
-                    if given[at] == 'soft' then
-                      limits[i].soft, at = true, at + 1
-                    elseif given[at] == 'watch' then
-                      policy.isWatched, at = true, at + 1
-                    elseif given[at] == 'block' then
-                      policy.blockUs, at = given[at + 1], at + 2
-                    else
-                      local kind = F[3](given[at]) -- kindOf
-                      local limit = kind.create(unpack(given, at + 1, at + kind.arity))
-                      if limit.kind == 'tb' then limit.isBucket = given[at] == 'tb' end
-                      i, at = i + 1, at + 1 + kind.arity
-                      limits[i], kinds[i], ats[i], marks[i] = limit, kind, width + 1, width + 1 + (kind.mark or 0)
-                      width = width + kind.width
-                      if limit.isBucket then policy.hasBucket = true end
-                      if limit.kind == 'cc' then
-                        policy.hasPermits = true
-                      else
-                        policy.hasCounts = true
+    if n <= 77 then
+      if n <= 46 then
+        if n <= 30 then
+          if n <= 22 then
+            if n <= 14 then
+              if n <= 8 then
+                F[1] = function(nextKey2, nextCommand) -- Commands.run
+                  do
+                    local policyAt2, position = 3, 0
+                    while policies[policyAt2] do
+                      local header = policies[policyAt2 + 1]
+                      local choiceEnd = find(header, '@', 1, true) or 0
+                      local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
+                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[101](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                      local at, checksAt2 = policyAt2 + 2, policyAt2 + policies[policyAt2]
+                      while at < checksAt2 do
+                        local item = policies[at]
+                        if item == 'soft' then
+                          policy.limits[#policy.limits].isSoft = true
+                          at = at + 1
+                        elseif item == 'watch' then
+                          policy.hasThresholds, hasAnyThresholds = true, true
+                          at = at + 1
+                        elseif item == 'block' then
+                          policy.blockUs = policies[at + 1]
+                          at = at + 2
+                        else
+                          local code = policies[at]
+                          local algorithm = F[7](code) -- Algorithms.find
+                          local limit = algorithm.create(unpack(policies, at + 1, at + algorithm.arity))
+                          limit.algorithm = algorithm
+                          policy.limits[#policy.limits + 1] = limit
+                          policy.width = policy.width + algorithm.width
+                          if code == 'tb' then limit.isTokenBucket, policy.hasTokenBucket = true, true end
+                          if limit.kind == 'concurrency' then
+                            policy.hasPermits = true
+                          else
+                            policy.hasCounts = true
+                          end
+                          if limit.suffix then policy.hasEntries, limit.__index = true, limit end
+                          local nextAt = at + 1 + algorithm.arity
+                          at = nextAt
+                        end
                       end
-                      if limit.suffix then policy.hasEntries, limit.__index = true, limit end
+                      if policy.hasPermits and choice == '' then policy.vacantValue = header .. string.rep('\000', 8 * policy.width) end
+                      local at2 = policyAt2 + policies[policyAt2]
+                      while policies[at2] ~= nil and policies[at2] ~= '' do
+                        position = position + 1
+                        byKey[position], checksByKey[position] = policy, policies[at2]
+                        at2 = at2 + 1
+                      end
+                      policyAt2 = at2 + 1
                     end
                   end
-                  policy.width, policy.length, policy.format = width, #header + 8 * width, '<' .. string.rep('d', width)
-                  if policy.hasPermits and choice == '' then policy.vacant = header .. string.rep('\000', 8 * width) end
-                  while given[at] ~= nil and given[at] ~= '' do
-                    policyOf[#policyOf + 1], at = policy, at + 1
+                  if nextKey2 then
+                    for position = nextKey2, #byKey do
+                      do
+                        local costs = checksByKey[position]
+                        if type(costs) == 'table' then
+                          for _2, cost in ipairs(costs) do
+                            F[86](position, cost) -- checkOnce
+                          end
+                        elseif costs then F[86](position, costs == true and 1 or costs) end -- checkOnce
+                      end
+                    end
                   end
-                  return policy
+                  local commandAt2 = nextCommand
+                  while list and list[commandAt2] do
+                    local run
+                    repeat
+                      local letter = list[commandAt2]
+                      if letter == 't' or letter == 'T' then
+                        run = F[9] -- Take.run
+                        break
+                      elseif letter == 's' then
+                        run = F[70] -- Reservations.settle
+                        break
+                      elseif letter == 'c' then
+                        run = F[139] -- TakeOrCharge.run
+                        break
+                      elseif letter == 'e' then
+                        run = F[71] -- Reservations.extend
+                        break
+                      elseif letter == 'g' then
+                        run = F[97] -- Give.run
+                        break
+                      elseif letter == 'z' then
+                        run = F[123] -- ResetKey.run
+                        break
+                      elseif letter == 'b' then
+                        run = F[87] -- blockKey
+                        break
+                      elseif letter == 'u' then
+                        run = F[140] -- Usage.run
+                        break
+                      end
+                      run = F[88] -- peekKeys
+                    until true
+                    local parts = { nil }
+                    local partAt = commandAt2 + 3
+                    for index = 1, list[commandAt2 + 1] do
+                      local position, cost, extra = list[partAt], list[partAt + 1], list[partAt + 2]
+                      if not extra then
+                        parts[index] = { position = position, cost = cost }
+                      elseif extra == true then
+                        parts[index] = { position = position, cost = cost, isShadow = true }
+                      else
+                        parts[index] = { position = position, cost = cost, recordPosition = extra }
+                      end
+                      partAt = partAt + 3
+                    end
+                    local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
+                    local nextAt = argumentsAt + list[commandAt2 + 2]
+                    local levelsBefore = hasAnyThresholds and F[99](parts) -- Levels.ofParts
+                    run(parts, unpack(list, argumentsAt, nextAt - 1))
+                    if levelsBefore then F[100](levelsBefore, F[99](parts)) end -- Levels.push, Levels.ofParts
+                    commandAt2 = nextAt
+                  end
+                  for position = 1, #byKey do
+                    if changed[position] then
+                      repeat
+                        local key = changed[position]
+                        local value, neededUntil = key.policy.header, 0
+                        if key.metadata ~= key.policy.metadata then value, neededUntil = F[105](key) end -- Metadata.encodeHeader
+                        local limits = key.policy.limits
+                        for index = 1, #limits do
+                          value = value .. pack(limits[index].algorithm.format, unpack(key.states[index]))
+                        end
+                        local ledger = key.ledger
+                        if not ledger then
+                          value = value .. (key.endedLedger or '')
+                        elseif now < ledger.ends then
+                          local ledger2 = key.ledger
+                          local refunds = ledger2.refunds
+                          if refunds and type(refunds) ~= 'string' then refunds = F[121](refunds, key.policy) end -- Refunds.encode
+                          local ends = ledger2.ends
+                          local resetAt = ledger2.resetAt
+                          local entries = ledger2.entries
+                          local head = pack('<ddd', ends, resetAt, #entries / 40)
+                          local ledgerText = head .. ledger2.entries .. (refunds or '')
+                          value = value .. ledgerText
+                          neededUntil = ledger.ends > neededUntil and ledger.ends or neededUntil
+                        end
+                        local latest, limits2 = 0, key.policy.limits
+                        for index = 1, #limits2 do
+                          local limit = limits2[index]
+                          local instant = limit.algorithm.unusedFrom(limit, key.states[index])
+                          if instant > latest then latest = instant end
+                        end
+                        local statesEnd = latest > now and latest or now
+                        local newEnd = neededUntil > statesEnd and neededUntil or statesEnd
+                        if newEnd == now and not key.value then break end
+                        if value == key.policy.vacantValue then
+                          call('DEL', key.name)
+                          break
+                        end
+                        local hasChanged = value ~= key.value
+                        if hasChanged then F[8](key.name, value, newEnd, key.oldEnd) end -- Expiry.write
+                        if key.policy.hasEntries then
+                          for index = 1, #key.limits do
+                            local limit = key.limits[index]
+                            local needsExpiry = limit.entries and (hasChanged or limit.mayLackExpiry)
+                            if needsExpiry and key.states[index][1] > 0 then F[8](limit.entries, nil, statesEnd, 0) end -- Expiry.write
+                          end
+                        end
+                      until true
+                    end
+                  end
+                  if hasSkippedCount then
+                    length = length + 1
+                    items[length] = '!?'
+                  end
                 end
-                F[3] = function(name) -- kindOf
-                  knownKinds[name] = knownKinds[name] or (name == 'tb' or name == 'lb') and F[35]() or name == 'fw' and F[48]() or name == 'sw' and F[57]() or name == 'cw' and F[41]() or name == 'sl' and F[53]() or name == 'cc' and F[47]() -- tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency
-                  return knownKinds[name]
+                F[2] = function(position) -- Keys.forChange
+                  local key = changed[position] or F[3](position, false) -- readKey
+                  changed[position] = key
+                  return key
                 end
-                F[4] = function(position) -- stateOf
-                  local state = states[position] or F[5](position, false) -- readState
-                  states[position] = state
-                  return state
+                F[3] = function(position, isPeek) -- readKey
+                  local policy, name = byKey[position], KEYS[position]
+                  local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], oldEnd = 0 }
+                  if policy.hasEntries then
+                    do
+                      local limits = { unpack(key.policy.limits) }
+                      for index = 1, #limits do
+                        local limit = limits[index]
+                        if limit.suffix then
+                          local own = { entries = key.name .. limit.suffix, skip = isPeek and 0, mayLackExpiry = false }
+                          limits[index] = setmetatable(own, limit)
+                        end
+                      end
+                      key.limits = limits
+                    end
+                  end
+                  if key.value then
+                    local isRead
+                    repeat
+                      local policy2, value = key.policy, key.value
+                      local statesAt = #policy2.header + 1
+                      if not (#value >= statesAt + (8 * policy2.width - 1)) or find(value, policy2.header, 1, true) ~= 1 then
+                        isRead = false
+                        break
+                      end
+                      local offset = statesAt
+                      local states, limits = { nil }, policy2.limits
+                      for index = 1, #limits do
+                        local algorithm = limits[index].algorithm
+                        local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                        if not state then
+                          states = nil
+                          break
+                        end
+                        states[index] = state
+                        offset = offset + 8 * algorithm.width
+                      end
+                      if not states then
+                        isRead = false
+                        break
+                      end
+                      key.states, key.metadata = states, policy2.metadata
+                      local latest, limits2 = 0, key.policy.limits
+                      for index = 1, #limits2 do
+                        local limit = limits2[index]
+                        local instant = limit.algorithm.unusedFrom(limit, key.states[index])
+                        if instant > latest then latest = instant end
+                      end
+                      local ledgerEnd = offset <= #value and F[15](key, offset) or 0 -- Ledger.load
+                      key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
+                      isRead = true
+                    until true
+                    if isRead or F[56](key) then return key end -- readUnusualValue
+                    hasSkippedCount = true
+                  end
+                  key.states, key.metadata = { nil }, NONE
+                  for index = 1, #key.limits do
+                    local limit = key.limits[index]
+                    key.states[index] = F[58](limit.algorithm.width) -- Numbers.zeros
+                    if limit.entries and not isPeek then F[50](limit.entries) end -- Entries.delete
+                  end
+                  return key
                 end
-                F[5] = function(position, isPeek) -- readState
-                  local policy, key, value = policyOf[position], KEYS[position], values[position]
-                  local limits = policy.hasEntries and { unpack(policy.limits) } or policy.limits
-                  for i = 1, policy.hasEntries and #limits or 0 do
-                    local limit = limits[i]
-                    if limit.suffix then limits[i] = setmetatable({ entries = key .. limit.suffix, skip = isPeek and 0, renewed = false }, limit) end
-                  end
-                  local isUsual = value and #value >= policy.length and find(value, policy.header, 1, true) == 1
-                  local s = isUsual and F[6](policy.width, value, #policy.header + 1, policy.format) -- readNumbers
-                  local state = { policy = policy, key = key, limits = limits, s = s, value = value, before = s and F[7](policy, s) or 0, metadata = s and policy.metadata or NO_METADATA, ledger = nil } -- unusedFrom
-                  if s then
-                    local ends = #value > policy.length and F[23](state, policy.length + 1) or 0 -- loadLedger
-                    if ends > state.before then state.before = ends end
-                    return state
-                  end
-                  if value and F[81](state) then return state end -- readUnusual
-                  if value then reply.hasSkipped = true end
-                  state.s, state.metadata = {}, NO_METADATA
-                  for i = 1, policy.width do
-                    state.s[i] = 0
-                  end
-                  for i = 1, policy.hasEntries and not isPeek and #limits or 0 do
-                    if limits[i].entries then F[69](limits[i].entries) end -- drop
-                  end
-                  return state
-                end
-                F[6] = function(width, value, position, format) -- readNumbers
-                  if width > 7000 then return nil end
-                  local numbers = { unpackNumbers(format or '<' .. string.rep('d', width), value, position) }
-                  numbers[width + 1] = nil
-                  for i = 1, width do
-                    local number = numbers[i]
+                F[4] = function(text, offset, count, format) -- Numbers.read
+                  if count > 7000 then return nil end
+                  local numbers = { unpackNumbers(format or F[57](count), text, offset) } -- Numbers.formatOf
+                  numbers[count + 1] = nil
+                  for index = 1, count do
+                    local number = numbers[index]
                     if not (number >= 0 and number < 2 ^ 53) then return nil end
                   end
                   return numbers
                 end
-                F[7] = function(policy, s) -- unusedFrom
-                  local latest, limits, kinds, ats = 0, policy.limits, policy.kinds, policy.ats
-                  for i = 1, #limits do
-                    local instant = kinds[i].unusedFrom(limits[i], s, ats[i])
-                    if instant > latest then latest = instant end
-                  end
-                  return latest
-                end
-                F[8] = function(state) -- writeState
-                  local policy, s, old, ledger = state.policy, state.s, state.value, state.ledger
-                  local head, ends, tail, unused = policy.header, now, not ledger and state.ended or '', F[7](policy, s) -- unusedFrom
-                  if state.metadata ~= policy.metadata then head, ends = F[118](state) end -- buildHead
-                  if ledger and now < ledger.ends then
-                    local entries, refunds = ledger.entries, ledger.refunds or ''
-                    if refunds ~= '' and type(refunds) ~= 'string' then refunds = F[129](refunds, policy) end -- refundsText
-                    tail = pack('<ddd', ledger.ends, ledger.resetAt, #entries / 40) .. entries .. refunds
-                    if ends < ledger.ends then ends = ledger.ends end
-                  end
-                  if unused < now then unused = now end
-                  if ends < unused then ends = unused end
-                  if ends == now and not old then return end
-                  local value = head .. pack(policy.format, unpack(s)) .. tail
-                  if value == policy.vacant then return call('DEL', state.key) end
-                  if value ~= old then F[9](state.key, value, ends, state.before) end -- write
-                  for i = 1, policy.hasEntries and #state.limits or 0 do
-                    local limit = state.limits[i]
-                    if s[policy.ats[i]] > 0 and limit.entries and (value ~= old or limit.renewed) then F[9](limit.entries, nil, unused, 0) end -- write
-                  end
-                end
-                F[9] = function(key, written, unused, before, stored) -- write
-                  if stored and #stored == #written then
-                    call('SETRANGE', key, '0', written)
-                  elseif written then call('SET', key, written, 'KEEPTTL') end
-                  local expiry = unused + -unused % 1000000
-                  if before <= expiry and before > expiry - 1000000 then return end
-                  if expiry ~= lastExpiry then
-                    local seconds = expiry / 1000000 + 1
-                    lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
-                  end
-                  call('PEXPIREAT', key, lastExpiryText)
-                end
-                F[10] = function(state, cost, isWaiter) -- peek
-                  local longest, waits, policy = state.metadata.isShared and 0 or F[119](state), nil, state.policy -- blockedFor
-                  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
-                  for i = 1, #limits do
-                    local limit, kind, at = limits[i], kinds[i], ats[i]
-                    kind.advance(limit, s, at)
-                    local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
-                    if isWaiter and limit.kind == 'tb' and not limit.isBucket then wait = math.max(wait, F[64](limit, s, at, cost)) end -- waitForSlot
-                    if wait > 0 then
+                F[5] = function(key, cost, isWaiter) -- KeyState.peek
+                  local longestUs, waits = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0, nil
+                  local limits, states = key.limits, key.states
+                  for index = 1, #limits do
+                    local limit, state = limits[index], states[index]
+                    local algorithm = limit.algorithm
+                    algorithm.advance(limit, state)
+                    local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
+                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[45](limit, state, cost)) end -- TokenBucket.waitForSlot
+                    if waitUs > 0 then
                       waits = waits or {}
-                      waits[i] = wait
-                      if not limit.soft and wait > longest then longest = wait end
+                      waits[index] = waitUs
+                      if not limit.isSoft and waitUs > longestUs then longestUs = waitUs end
                     end
                   end
-                  return longest, waits
+                  if longestUs > 0 or waits then return { waitUs = longestUs, waits = waits } end
+                  return nil
                 end
-                F[11] = function(number) -- push
-                  filled = filled + 1
-                  reply[filled] = number
-                end
-                F[12] = function(state, flags, wait, waits, units, refunds, blockedUs) -- append
-                  local policy, s, n2 = state.policy, state.s, filled + 1
-                  local hasDetails, width = wait > 0 or waits or units, policy.width
-                  reply[n2] = hasDetails and flags + 2 or flags
-                  for i = 1, width do
-                    reply[n2 + i] = s[i]
+                F[6] = function(key, flags, details) -- PartAnswer.push
+                  local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
+                  do
+                    local item = hasDetails and flags + 2 or flags
+                    length = length + 1
+                    items[length] = item
                   end
-                  filled = n2 + width
-                  if not hasDetails then return end
-                  local held = wait > 0 and state.ledger and F[40](state) or 0 -- heldOf
-                  reply[filled + 1], reply[filled + 2] = F[74](wait), blockedUs or F[119](state) -- waitNumber, blockedFor
-                  filled = filled + 2
-                  for i, limit in ipairs(policy.limits) do
-                    local mark = units and s[policy.marks[i]] or 0
-                    if refunds and limit.isBucket then mark = F[123](refunds[i], mark) end -- positionTaken
-                    reply[filled + 1] = F[74](waits and waits[i] or 0) -- waitNumber
-                    reply[filled + 2] = units and units[i] or 0
-                    reply[filled + 3] = mark
-                    filled = filled + 3
+                  local flagsAt = length
+                  for index = 1, #key.states do
+                    local state = key.states[index]
+                    for number = 1, #state do
+                      do
+                        local item = state[number]
+                        length = length + 1
+                        items[length] = item
+                      end
+                    end
                   end
-                  if held > 0 then reply[n2], reply[filled + 1], filled = reply[n2] + 8, held, filled + 1 end
-                  return held > 0
+                  if not hasDetails then return false end
+                  do
+                    do
+                      local waitUs = details.waitUs
+                      do
+                        local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                        length = length + 1
+                        items[length] = item
+                      end
+                    end
+                    do
+                      local item = details.blockedUs or (key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                      length = length + 1
+                      items[length] = item
+                    end
+                    local waits, units = details.waits, details.units
+                    for index, limit in ipairs(key.policy.limits) do
+                      local mark = units and key.states[index][limit.algorithm.mark] or 0
+                      if details.refunds and limit.isTokenBucket then mark = F[117](details.refunds[index], mark) end -- Refunds.markTaken
+                      do
+                        local waitUs = waits and waits[index] or 0
+                        do
+                          local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                          length = length + 1
+                          items[length] = item
+                        end
+                      end
+                      do
+                        local item = units and units[index] or 0
+                        length = length + 1
+                        items[length] = item
+                      end
+                      length = length + 1
+                      items[length] = mark
+                    end
+                  end
+                  local heldUnits = details.waitUs > 0 and key.ledger and F[52](key) or 0 -- Holds.heldUnits
+                  if heldUnits > 0 then
+                    items[flagsAt] = items[flagsAt] + 8
+                    length = length + 1
+                    items[length] = heldUnits
+                  end
+                  return heldUnits > 0
                 end
-              elseif n <= 18 then
-                F[13] = function(first, last, ...) -- take
-                  local options = F[14]({ ... }) -- readTakeOptions
-                  if F[15](first, last, options) then return end -- answerRetry
-                  local record, waiter = options.record, options.waiter
-                  local longest, delays = F[16](first, last, waiter) -- peekAll
-                  local isAllowed = longest == 0
-                  if waiter then F[80](waiter, isAllowed) end -- recordWaiter
-                  F[11](isAllowed and 1 or 0) -- push
-                  local recorded, denialUs = record and {}, 10000000
-                  for i = first, last, 3 do
-                    local state, cost, delay, answerAt = states[list[i]], list[i + 1], delays and delays[i], filled + 1
-                    if isAllowed and not (delay and delay.wait > 0) then
-                      F[17](state, cost, delay, options) -- takePart
+                F[7] = function(code) -- Algorithms.find
+                  if definedByCode[code] then return definedByCode[code] end
+                  local algorithm
+                  if code == 'tb' or code == 'lb' then
+                    algorithm = F[17]() -- TokenBucket.define
+                  elseif code == 'fw' then
+                    algorithm = F[34]() -- FixedWindow.define
+                  elseif code == 'sw' then
+                    algorithm = F[43]() -- SlidingWindow.define
+                  elseif code == 'cw' then
+                    algorithm = F[22]() -- CalendarWindow.define
+                  elseif code == 'sl' then
+                    algorithm = F[41]() -- SlidingLog.define
+                  elseif code == 'cc' then
+                    algorithm = F[30]() -- Concurrency.define
+                  else
+                    return nil
+                  end
+                  algorithm.format = '<' .. string.rep('d', algorithm.width)
+                  definedByCode[code] = algorithm
+                  return algorithm
+                end
+                F[8] = function(key, value, newEnd, oldEnd, oldValue) -- Expiry.write
+                  if oldValue and #oldValue == #value then
+                    call('SETRANGE', key, '0', value)
+                  elseif value then call('SET', key, value, 'KEEPTTL') end
+                  local expiry = newEnd + -newEnd % 1000000
+                  if oldEnd > expiry or oldEnd <= expiry - 1000000 then
+                    if expiry ~= lastExpiry then
+                      do
+                        local seconds = expiry / 1000000 + 1
+                        lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+                      end
+                    end
+                    call('PEXPIREAT', key, lastExpiryText)
+                  end
+                end
+              elseif n <= 10 then
+                F[9] = function(parts, ...) -- Take.run
+                  local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter
+                  repeat
+                    local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter = ...
+                    if not permit then
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
+                      break
+                    end
+                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[65](position, ttlUs, request, hash), isReservation, waiter and F[108](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                  until true
+                  local isRetry
+                  repeat
+                    if options_record and values[options_record.position] and F[78](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                      isRetry = true
+                      break
+                    end
+                    isRetry = options_permit and not options_isNewPermit and F[79](parts, options_permit) -- Answers.repeatHeld
+                  until true
+                  if isRetry then return end
+                  local waitUs, delays
+                  repeat
+                    local delays2, hasSharedDenial = nil, false
+                    for index = 1, #parts do
+                      local part = parts[index]
+                      local key = F[2](part.position) -- Keys.forChange
+                      local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
+                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[72](options_waiter, index, delay) end -- yieldToOlder
+                      if delay then
+                        delays2 = delays2 or {}
+                        delays2[index] = delay
+                        hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
+                      end
+                    end
+                    if not delays2 then
+                      waitUs, delays = 0
+                      break
+                    end
+                    if hasSharedDenial then
+                      do
+                        local byName, byPart = {}, {}
+                        for index, part in ipairs(parts) do
+                          local key = F[2](part.position) -- Keys.forChange
+                          local name = string.match(key.name, '({[^}]*})[^}]*$')
+                          local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+                          caller.waitUs = math.max(caller.waitUs, delays2[index] and delays2[index].waitUs or 0)
+                          caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                          byName[name], byPart[index] = caller, caller
+                        end
+                        for index, part in ipairs(parts) do
+                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                          local waits = delays2[index] and delays2[index].waits
+                          if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
+                            local cost = part.cost
+                            local isCertain = false
+                            for index2, limit in ipairs(key.limits) do
+                              if waits[index2] and not limit.isSoft then
+                                local doubt
+                                repeat
+                                  local limit2, state = key.limits[index2], key.states[index2]
+                                  if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
+                                    doubt = nil
+                                    break
+                                  end
+                                  local held = F[52](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                                  if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
+                                    doubt = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                                    break
+                                  end
+                                  if limit2.kind ~= 'sliding-window' then
+                                    doubt = nil
+                                    break
+                                  end
+                                  local spent = math.max(state[2] - held, 0)
+                                  if spent + cost > limit2.capacity then
+                                    doubt = nil
+                                    break
+                                  end
+                                  doubt = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                                until true
+                                local total = doubt and F[80](key, doubt) -- addToTally
+                                if not doubt or total > limit.capacity then isCertain = true end
+                              end
+                            end
+                            caller.hasCertainExcess = caller.hasCertainExcess or isCertain
+                          end
+                        end
+                        for index, part in ipairs(parts) do
+                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                          local blockUs = key.policy.blockUs
+                          if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+                            local delay = delays2[index] or { waitUs = 0 }
+                            delay.blockedUs = caller.blockedUs
+                            if blockUs > 0 and caller.hasCertainExcess then
+                              F[106](key, blockUs) -- Metadata.block
+                              delay.blockedUs = blockUs
+                            end
+                            delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                            delays2[index] = delay
+                          end
+                        end
+                      end
+                    end
+                    waitUs, delays = F[73](parts, delays2), delays2 -- longestWait
+                  until true
+                  local isAllowed = waitUs == 0
+                  if options_waiter then
+                    for _2, place in ipairs(options_waiter.places) do
+                      local oldest = F[109](place) -- readOldest
+                      local isOwn = oldest and oldest.limiterId == options_waiter.limiterId
+                      if isAllowed then
+                        if isOwn then
+                          values[place.position] = false
+                          call('DEL', KEYS[place.position])
+                        end
+                      elseif place.keepUs > 0 and (not oldest or isOwn or options_waiter.since < oldest.since) then
+                        do
+                          local ttlUs = place.keepUs + 250000
+                          local value = pack('<ddd', options_waiter.since, options_waiter.headStartUs, now + ttlUs) .. options_waiter.limiterId
+                          values[place.position] = value
+                          call('SET', KEYS[place.position], value, 'PX', string.format('%d', ttlUs / 1000 + 1000))
+                        end
+                      end
+                    end
+                  end
+                  do
+                    local item = isAllowed and 1 or 0
+                    length = length + 1
+                    items[length] = item
+                  end
+                  local recordedParts, hasHeldUnits = options_record and {}, false
+                  for index = 1, #parts do
+                    local part, delay = parts[index], delays and delays[index]
+                    local key, answerAt = F[2](part.position), length + 1 -- Keys.forChange
+                    if isAllowed and not (delay and delay.waitUs > 0) then
+                      do
+                        local cost = part.cost
+                        local permit = cost > 0 and key.policy.hasPermits and options_permit
+                        local refunds = options_receiptUs and F[13](key, options_receiptUs) -- Ledger.keepRefunds
+                        local waits = delay and delay.waits
+                        local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
+                        F[10](key, cost, permit, details and details.units) -- KeyState.take
+                        local isHeld = options_isReservation and cost > 0 and key.policy.hasCounts
+                        local flags = 1 + (permit and 4 or 0) + (isHeld and 8 or 0)
+                        F[6](key, flags, details) -- PartAnswer.push
+                        if isHeld then
+                          local ttlUs = options_record.ttlUs
+                          local hold_periodStart, hold_ends = F[14](key), now + ttlUs -- Holds.latestStart
+                          do
+                            local ledger = key.ledger or F[16](key) -- Ledger.open
+                            local entries, isHeld2
+                            repeat
+                              local entries2 = ledger.entries
+                              local ownEnd = hold_ends + -hold_ends % ttlUs
+                              local ownUnits, kept, otherHolds = cost, '', 0
+                              for offset = 1, #entries2, 40 do
+                                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                local isHold = name == '        '
+                                if isHold and ends == ownEnd and periodStart == hold_periodStart then
+                                  ownUnits = ownUnits + units
+                                elseif not isHold or ends > now then
+                                  kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                  otherHolds = otherHolds + (isHold and 1 or 0)
+                                end
+                              end
+                              if ownUnits <= 0 or otherHolds >= 128 then
+                                entries, isHeld2 = kept, false
+                                break
+                              end
+                              entries, isHeld2 = kept .. pack('<ddddc8', hold_periodStart, 0, ownUnits, ownEnd, '        '), true
+                            until true
+                            ledger.entries = entries
+                            if isHeld2 and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                          end
+                          length = length + 1
+                          items[length] = hold_periodStart
+                        end
+                      end
                     else
-                      local hasHeldUnits = F[82](state, delay, waiter and F[79](waiter, (i - first) / 3 + 1)) -- denyPart, isBehind
-                      if hasHeldUnits then denialUs = 1000000 end
+                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[110](options_waiter, index) -- OldestWaiters.isBehind
+                      local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
+                      hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                     end
-                    if record then recorded[#recorded + 1] = F[19](state.key, state.policy.rules, cost, answerAt) end -- partText
+                    if options_record then recordedParts[index] = F[11](key.name, key.policy.rules, part.cost, answerAt) end -- Records.encodePart
                   end
-                  if record then
-                    local ttlUs = isAllowed and record.ttlUs or math.min(record.ttlUs, 1000 * math.ceil(longest / 1000), denialUs)
-                    F[20](record.number, isAllowed and 'A' or 'D', ttlUs, record.request, record.hash, table.concat(recorded)) -- writeRecord
-                  end
-                  return longest, delays
-                end
-                F[14] = function(args) -- readTakeOptions
-                  if not args[1] then return args end
-                  return { permit = args[1] ~= '' and args[1], isNewPermit = args[2], receiptUs = args[3], record = args[4] and { number = args[4], ttlUs = args[5], request = args[6], hash = args[7] }, isReservation = args[8], waiter = args[9] }
-                end
-                F[15] = function(first, last, options) -- answerRetry
-                  local record, permit = options.record, options.permit
-                  local hasRecord = record and values[record.number]
-                  if hasRecord and F[85](record.number, first, last, permit or '', record.request, record.hash) then return true end -- repeatAnswer
-                  return permit and not options.isNewPermit and F[86](first, last, permit) -- answerHeld
-                end
-                F[16] = function(first, last, waiter) -- peekAll
-                  local longest, delays, isJoined = 0, nil, false
-                  for i = first, last, 3 do
-                    local state = F[4](list[i]) -- stateOf
-                    local wait, waits = F[10](state, list[i + 1], waiter and not list[i + 2]) -- peek
-                    if waiter and wait == 0 then wait = F[78](waiter, (i - first) / 3 + 1) end -- yieldFor
-                    if wait > 0 or waits then
-                      delays = delays or {}
-                      delays[i] = { wait = wait, waits = waits }
-                      isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
+                  if options_record and isAllowed then
+                    F[12](options_record, 'A', table.concat(recordedParts)) -- Records.write
+                  elseif options_record then
+                    do
+                      local recordedParts2 = table.concat(recordedParts)
+                      local wholeMsInUs = 1000 * math.ceil(waitUs / 1000)
+                      local ttlUs = math.min(options_record.ttlUs, wholeMsInUs, hasHeldUnits and 1000000 or 10000000)
+                      local shortened = F[65](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                      F[12](shortened, 'D', recordedParts2) -- Records.write
                     end
                   end
-                  if not delays then return 0 end
-                  if isJoined then F[83](first, last, delays) end -- joinUnits
-                  for i = first, last, 3 do
-                    if delays[i] and not list[i + 2] then longest = math.max(longest, delays[i].wait) end
-                  end
-                  return longest, delays
+                  return isAllowed, delays
                 end
-                F[17] = function(state, cost, delay, options) -- takePart
-                  local flagsAt, waits = filled + 1, delay and delay.waits
-                  local refunds = options.receiptUs and F[21](state, options.receiptUs) -- keepRefunds
-                  local permit = cost > 0 and state.policy.hasPermits and options.permit
-                  local units = (waits or refunds) and {}
-                  F[18](state, cost, permit, units) -- takeFrom
-                  F[12](state, permit and 5 or 1, 0, waits, units, refunds) -- append
-                  if options.isReservation and cost > 0 and state.policy.hasCounts then
-                    local since, ttlUs = F[22](state), options.record.ttlUs -- latestStart
-                    reply[flagsAt] = reply[flagsAt] + 8
-                    F[11](since) -- push
-                    F[25](state, since, now + ttlUs, ttlUs, cost) -- changeHold
+                F[10] = function(key, cost, permit, unitsByLimit) -- KeyState.take
+                  local limits, states = key.limits, key.states
+                  for index = 1, #limits do
+                    local limit, state = limits[index], states[index]
+                    local units, take = cost, limit.algorithm.take
+                    if limit.isSoft then units, take = F[53](limit, state, cost), limit.algorithm.charge end -- ownUnits
+                    if units > 0 then take(limit, state, units, permit) end
+                    if unitsByLimit then unitsByLimit[index] = units end
                   end
-                end
-                F[18] = function(state, cost, permit, taken) -- takeFrom
-                  local policy = state.policy
-                  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
-                  for i = 1, #limits do
-                    local limit = limits[i]
-                    local units = limit.soft and F[70](limit, kinds[i], s, ats[i], cost) or cost -- ownUnits
-                    local take = limit.soft and kinds[i].charge or kinds[i].take
-                    if units > 0 then take(limit, s, ats[i], units, permit) end
-                    if taken then taken[i] = units end
-                  end
-                  if state.metadata ~= policy.metadata and cost > 0 and (permit or policy.hasCounts) then F[121](state) end -- choose
+                  local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
+                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[107](key) end -- Metadata.storeChoice
                 end
               else
-                F[19] = function(key, rules, cost, first) -- partText
-                  local count = filled - first + 1
-                  return pack('<Hc0sdH' .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
+                F[11] = function(keyName, rules, cost, answerAt) -- Records.encodePart
+                  local count = length - answerAt + 1
+                  local format = '<Hc0sdH' .. string.rep('d', count)
+                  return pack(format, #keyName, keyName, rules, cost, count, unpack(items, answerAt, length))
                 end
-                F[20] = function(number, status, ttlUs, asked, hash, parts) -- writeRecord
-                  local value = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-                  values[number] = value
-                  call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+                F[12] = function(record, status, encodedParts) -- Records.write
+                  local ttlUs = record.ttlUs
+                  local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
+                  F[67](record.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
-                F[21] = function(state, us) -- keepRefunds
-                  if not state.policy.hasBucket then return nil end
-                  local ledger = F[24](state) -- openLedger
-                  if now + us > ledger.ends then ledger.ends = now + us end
+                F[13] = function(key, receiptUs) -- Ledger.keepRefunds
+                  if not key.policy.hasTokenBucket then return nil end
+                  local ledger = F[16](key) -- Ledger.open
+                  if now + receiptUs > ledger.ends then ledger.ends = now + receiptUs end
                   return ledger.refunds
                 end
-                F[22] = function(state) -- latestStart
-                  local latest, kinds = 0, state.policy.kinds
-                  for i = 1, #kinds do
-                    local start = state.s[state.policy.ats[i]]
-                    if kinds[i].period and start > latest then latest = start end
+                F[14] = function(key) -- Holds.latestStart
+                  local latest, limits = 0, key.policy.limits
+                  for index = 1, #limits do
+                    local start = limits[index].algorithm.hasPeriods and key.states[index][1]
+                    if start and start > latest then latest = start end
                   end
                   return latest
                 end
               end
-            elseif n <= 26 then
-              F[23] = function(state, position) -- loadLedger
-                local value, from = state.value, position + 24
-                if from > #value + 1 or (#value - position) % 8 ~= 7 then return 0 end
-                local ends, resetAt, count = unpackNumbers('<ddd', value, position)
-                local to = from + 40 * count
-                if not (ends >= 0 and ends < 2 ^ 53 and resetAt >= 0 and resetAt < 2 ^ 53) then return 0 end
-                if not (count >= 0 and count % 1 == 0 and to <= #value + 1) then return 0 end
-                if ends <= now then
-                  state.ended = string.sub(value, position)
+            elseif n <= 19 then
+              if n <= 16 then
+                F[15] = function(key, offset) -- Ledger.load
+                  local value = key.value
+                  local ends, resetAt, refundsAt
+                  repeat
+                    if not (#value >= offset + 23 and (#value - offset + 1) % 8 == 0) then
+                      ends, resetAt, refundsAt = nil
+                      break
+                    end
+                    local ends2, resetAt2, count = unpackNumbers('<ddd', value, offset)
+                    local refundsAt2 = offset + 24 + 40 * count
+                    local hasValidCount = count >= 0 and count % 1 == 0 and refundsAt2 <= #value + 1
+                    if not (hasValidCount and (ends2 >= 0 and ends2 < 2 ^ 53) and (resetAt2 >= 0 and resetAt2 < 2 ^ 53)) then
+                      ends, resetAt, refundsAt = nil
+                      break
+                    end
+                    ends, resetAt, refundsAt = ends2, resetAt2, refundsAt2
+                  until true
+                  if not ends then return 0 end
+                  if ends <= now then
+                    key.endedLedger = string.sub(value, offset)
+                    return ends
+                  end
+                  key.ledger = { ends = ends, resetAt = resetAt, entries = string.sub(value, offset + 24, refundsAt - 1), refunds = refundsAt <= #value and string.sub(value, refundsAt) }
                   return ends
                 end
-                local entries = from < to and string.sub(value, from, to - 1) or ''
-                state.ledger = { ends = ends, resetAt = resetAt, entries = entries, refunds = to <= #value and string.sub(value, to) }
-                return ends
-              end
-              F[24] = function(state) -- openLedger
-                local ledger = state.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[128](state, ledger.refunds) end -- readRefunds
-                state.ledger = ledger
-                return ledger
-              end
-              F[25] = function(state, since, ends, ttlUs, units) -- changeHold
-                local ledger = state.ledger or F[24](state) -- openLedger
-                local entries, isAdded = F[26](ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units) -- withHold
-                ledger.entries = entries
-                if isAdded and ends > ledger.ends then ledger.ends = ends end
-              end
-              F[26] = function(value, first, last, since, ends, ttlUs, units) -- withHold
-                local kept, others, total, holdEnd = '', 0, units, ends + -ends % ttlUs
-                for position = first, last, 40 do
-                  local at, _2, held, entryEnd, name = unpackNumbers('<ddddc8', value, position)
-                  local isHold = name == '        '
-                  if isHold and entryEnd == holdEnd and at == since then
-                    total = total + held
-                  elseif not isHold or entryEnd > now then
-                    kept = kept .. string.sub(value, position, position + 40 - 1)
-                    if isHold then others = others + 1 end
-                  end
+                F[16] = function(key) -- Ledger.open
+                  local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[120](key, ledger.refunds) end -- Refunds.decode
+                  key.ledger = ledger
+                  return ledger
                 end
-                if total <= 0 or others >= 128 then return kept, false end
-                return kept .. pack('<ddddc8', since, 0, total, holdEnd, '        '), true
-              end
-            elseif n <= 34 then
-              F[27] = function(first, last, permit) -- settle
-                local done = 0
-                for i = first, last, 3 do
-                  local status = list[i + 2] and F[28](list[i + 2], first, last, F[29]) -- eachReserved, settlePart
-                  if status then done = 1 end
-                  if status == 'A' then F[32](list[i + 2], 'S') end -- changeRecord
-                end
-                for i = first, last, 3 do
-                  if F[30](list[i], permit) then done = 1 end -- release
-                end
-                F[38](done, first, last) -- answerStanding
-              end
-              F[28] = function(number, first, last, work, isExtended) -- eachReserved
-                local status, ends, ttlUs, at, position, to = F[34](number) -- readRecord
-                if not status or status == 'U' then return nil end
-                local i, indexes, isAny = first, nil, false
-                while position < to do
-                  local after, key, rules, cost, flags, from = F[31](number, position) -- readPart
-                  if not indexes and (i > last or KEYS[list[i]] ~= key) then
-                    indexes = {}
-                    for n2 = first, last, 3 do
-                      indexes[KEYS[list[n2]]] = n2
+              else
+                F[17] = function() -- TokenBucket.define
+                  return { width = 2, mark = 1, arity = 3, create = function(capacity, periodUs, units)
+                    local wholeUs, partUs = periodUs, 0
+                    if units then
+                      partUs = periodUs % units
+                      wholeUs = (periodUs - partUs) / units
+                    else
+                      units = 1
                     end
+                    return { kind = 'bucket', capacity = capacity, periodUs = periodUs, units = units, wholeUs = wholeUs, partUs = partUs }
+                  end, parseRule = function(rule, numbersIn)
+                    return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
+                  end, advance = function(limit, state)
+                    local untilFullUs = state[1] - now
+                    if untilFullUs < (state[2] / limit.units - 2) * limit.wholeUs or untilFullUs < 0 then return end
+                    local rest = state[2] % limit.units
+                    local ceiling = (state[2] - rest) / limit.units
+                    local parts = ceiling * limit.partUs
+                    local part = parts % limit.units
+                    local maxUs = ceiling * limit.wholeUs + (parts - part) / limit.units
+                    if untilFullUs > maxUs or untilFullUs == maxUs and rest > part then state[1], state[2] = now + maxUs, ceiling * limit.units + part end
+                  end, wait = function(limit, state, cost)
+                    local spare, untilFullUs = limit.capacity - cost, state[1] - now
+                    if spare < 0 then return 2 ^ 1024 end
+                    if untilFullUs < spare * limit.wholeUs or cost == 0 then return 0 end
+                    local parts = spare * limit.partUs
+                    local part = parts % limit.units
+                    local spareUs = spare * limit.wholeUs + (parts - part) / limit.units
+                    local waitUs = untilFullUs - spareUs + (state[2] % limit.units > part and 1 or 0)
+                    return waitUs > 0 and waitUs or 0
+                  end, take = F[18], charge = function(limit, state, count) -- takeFromBucket
+                    local used = F[19](limit, state) -- consumedOfBucket
+                    local charged = math.min(count, math.min(2 * limit.capacity, F[44](limit)) - used) -- maxUnits
+                    if charged > 0 then
+                      F[18](limit, state, charged) -- takeFromBucket
+                      local debt = math.max(used + charged - limit.capacity, 0)
+                      state[2] = state[2] + debt * limit.units
+                    end
+                  end, give = function(limit, state, count, mark, isRollback)
+                    local isUnusedLastSlot = isRollback and mark == state[1] and limit.wholeUs > 0
+                    if not (limit.isTokenBucket or isUnusedLastSlot) then return 0 end
+                    local given = count <= limit.capacity and count or math.min(count, F[44](limit)) -- maxUnits
+                    local parts = given * limit.partUs
+                    local part = parts % limit.units
+                    local givenUs, givenPart = given * limit.wholeUs + (parts - part) / limit.units, part
+                    if givenUs >= mark - now then givenUs, givenPart = mark > now and mark - now or 0, 0 end
+                    local oldFullAt = state[1]
+                    local borrowedUs = state[2] % limit.units < givenPart and 1 or 0
+                    local fullAt = oldFullAt - givenUs - borrowedUs
+                    if fullAt < now then
+                      state[1], state[2] = 0, 0
+                      return oldFullAt > now and oldFullAt - now + 1 or 0
+                    end
+                    state[1] = fullAt
+                    state[2] = state[2] + borrowedUs * limit.units - givenPart
+                    return oldFullAt - fullAt + (givenPart > 0 and 1 or 0)
+                  end, consumed = F[19], unusedFrom = function(limit, state) -- consumedOfBucket
+                    return state[2] % limit.units > 0 and state[1] + 1 or state[1]
+                  end }
+                end
+                F[18] = function(limit, state, count) -- takeFromBucket
+                  if state[1] < now then state[1], state[2] = now, 0 end
+                  local parts = count * limit.partUs + state[2] % limit.units
+                  local rest = parts % limit.units
+                  state[1] = state[1] + count * limit.wholeUs + (parts - rest) / limit.units
+                  state[2] = limit.capacity * limit.units + rest
+                end
+                F[19] = function(limit, state) -- consumedOfBucket
+                  local untilFullUs, rest = state[1] - now, state[2] % limit.units
+                  if untilFullUs < 0 then return 0 end
+                  if limit.partUs == 0 then return math.ceil(untilFullUs / limit.wholeUs) end
+                  local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
+                  local used = math.max(estimate - 3, 0)
+                  while true do
+                    local parts = used * limit.partUs
+                    local part = parts % limit.units
+                    local usedUs = used * limit.wholeUs + (parts - part) / limit.units
+                    if usedUs > untilFullUs or usedUs == untilFullUs and part >= rest then return used end
+                    used = used + 1
                   end
-                  if flags % 2 == 1 then
-                    local own = not indexes and i or indexes[key]
-                    if own and status == 'A' then
-                      local state = flags >= 8 and F[4](list[own]) -- stateOf
-                      if state and at > (state.ledger and state.ledger.resetAt or 0) then
-                        local since = unpackNumbers('<d', values[number], after - 8)
-                        F[25](state, since, ends, ttlUs, -cost) -- changeHold
-                        if isExtended then F[25](state, since, now + ttlUs, ttlUs, cost) end -- changeHold
+                end
+              end
+            elseif n <= 21 then
+              F[20] = function(parts) -- Answers.pushStates
+                for index = 1, #parts do
+                  local key = F[21](parts[index].position) -- Keys.forPeek
+                  F[6](key, 0, F[5](key, 0)) -- PartAnswer.push, KeyState.peek
+                end
+              end
+              F[21] = function(position) -- Keys.forPeek
+                local key = changed[position] or peeked[position] or F[3](position, true) -- readKey
+                if not key.policy.hasEntries then peeked[position] = key end
+                return key
+              end
+            else
+              F[22] = function() -- CalendarWindow.define
+                return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
+                  if nextEnd and now >= ends then start, ends = ends, nextEnd end
+                  return { kind = 'calendar-window', capacity = capacity, start = start, ends = ends, keepsPrevious = keepsPrevious }
+                end, parseRule = function(rule)
+                  local variant = string.match(rule, '^6c([wp]),%l+,[%w/_+-]+$')
+                  return variant and { 0, 0, 0, variant == 'p' }
+                end, advance = function(limit, state)
+                  if state[3] <= now then
+                    local keepsTotal = limit.keepsPrevious and state[3] >= limit.start
+                    state[4] = keepsTotal and state[2] - state[5] or 0
+                    state[2] = state[5]
+                  end
+                  if state[2] <= state[5] or state[1] > now and state[1] ~= limit.ends then state[1], state[3] = limit.start, limit.ends end
+                  if state[5] ~= 0 then
+                    do
+                      local hasEnded = state[6] <= now
+                      if hasEnded then
+                        if limit.keepsPrevious and state[6] > state[1] then state[4] = state[5] end
+                        state[2] = state[2] - state[5]
                       end
-                      work(own, number, at, ttlUs, rules, cost, flags, from)
+                      if hasEnded or state[6] > state[3] + 1.25 * (state[3] - state[1]) then state[5], state[6] = 0, 0 end
                     end
-                    isAny = true
                   end
-                  position, i = after, i + 3
-                end
-                return isAny and status, ttlUs
-              end
-              F[29] = function(i, number, at, _2, rules, cost, flags, from) -- settlePart
-                local actual = list[i + 1]
-                if not actual or actual == cost then return end
-                local state = F[4](list[i]) -- stateOf
-                if actual > cost then return F[71](state, actual - cost) end -- charge
-                local layout = rules == state.policy.rules and state.policy or F[105](rules) -- parseLayout
-                if not layout then return end
-                local marks, lacking = F[33](layout, cost, number, flags, from) -- readReceipt
-                if layout ~= state.policy then marks, lacking = F[107](layout, state.policy, cost, marks, lacking) end -- carryReceipt
-                F[72](state, cost - actual, at, marks, lacking) -- giveBack
-              end
-              F[30] = function(position, permit) -- release
-                local state = F[39](position) -- peekState
-                if not state.policy.hasPermits and state.metadata.isShared then return false end
-                if state.policy.hasPermits and F[131](state) then -- isCurrent
-                  if not F[73](state, 'release', permit) then return false end -- onPermit
-                  for i = 1, #state.limits do
-                    if state.limits[i].entries then state.limits[i].skip = false end
-                  end
-                  states[position] = state
-                  return true
-                end
-                return F[130](state, 'find', permit) and F[130](F[4](position), 'release', permit) -- onAnyPermit, onAnyPermit, stateOf
-              end
-              F[31] = function(number, position) -- readPart
-                local key, rules, cost, count, flags, after = unpackNumbers('<Hc0sdHd', values[number], position)
-                return after + 8 * count - 8, key, rules, cost, flags, after - 8
-              end
-              F[32] = function(number, status, ends) -- changeRecord
-                local key = KEYS[number]
-                values[number] = status .. (ends and pack('<d', ends) .. string.sub(values[number], 10) or string.sub(values[number], 2))
-                if not ends then return call('SETRANGE', key, '0', status) end
-                call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + 1000))
-              end
-              F[33] = function(policy, cost, number, flags, from) -- readReceipt
-                local value, marks, lacking = values[number], { 0 }, flags % 4 >= 2 and {}
-                for i = 1, #policy.limits do
-                  if lacking then
-                    local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
-                    lacking[i], marks[i] = cost - units, mark
-                  else
-                    marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
-                  end
-                end
-                return marks, lacking
-              end
-              F[34] = function(number) -- readRecord
-                local value = values[number]
-                if not value then return nil end
-                local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, '<c1ddddss', value)
-                if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
-                if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and at >= 0 and at < 2 ^ 53) then return nil end
-                if from + length ~= #value + 1 then
-                  if (from + length - #value - 1) % 8 ~= 0 then return nil end
-                  length, hash = 0, ''
-                end
-                return status, ends, ttlUs, at, from, from + length, asked, hash
-              end
-            else
-              F[35] = function() -- tokenBucket
-                return { width = 2, arity = 3, create = function(capacity, period, units)
-                  local part, whole = 0, period
-                  if units then
-                    part, whole = period % units, (period - period % units) / units
-                  else
-                    units = 1
-                  end
-                  return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
-                end, decode = function(rule, numbersIn)
-                  return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
-                end, advance = function(limit, s, at)
-                  local untilFullUs = s[at] - now
-                  local b, units = s[at + 1], limit.units
-                  if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then return end
-                  local rest = b % units
-                  local ceiling = (b - rest) / units
-                  local product = ceiling * limit.part
-                  local part = product % units
-                  local maxUs = ceiling * limit.whole + (product - part) / units
-                  if untilFullUs > maxUs or untilFullUs == maxUs and rest > part then s[at], s[at + 1] = now + maxUs, ceiling * units + part end
-                end, wait = function(limit, s, at, cost)
-                  local spare, untilFullUs = limit.capacity - cost, s[at] - now
-                  if spare < 0 then return 2 ^ 1024 end
-                  if untilFullUs < spare * limit.whole or cost == 0 then return 0 end
-                  local product = spare * limit.part
-                  local sparePart = product % limit.units
-                  local spareUs = spare * limit.whole + (product - sparePart) / limit.units
-                  local more = 0
-                  if s[at + 1] % limit.units > sparePart then more = 1 end
-                  local wait = untilFullUs - spareUs + more
-                  return wait > 0 and wait or 0
-                end, take = F[36], charge = function(limit, s, at, units) -- takeBucket
-                  local used = F[37](limit, s, at) -- consumedOfBucket
-                  local charged = math.min(units, math.min(2 * limit.capacity, F[60](limit)) - used) -- unitsMax
-                  if charged > 0 then F[61](limit, s, at, charged, used + charged) end -- overdraw
-                end, give = function(limit, s, at, units, mark, isUndone)
-                  if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then return end
-                  local given2 = units <= limit.capacity and units or math.min(units, F[60](limit)) -- unitsMax
-                  local per, before, b = limit.units, s[at], s[at + 1]
-                  local product = given2 * limit.part
-                  local part = product % per
-                  local whole = given2 * limit.whole + (product - part) / per
-                  if whole >= mark - now then whole, part = mark > now and mark - now or 0, 0 end
-                  local borrowed = b % per < part and 1 or 0
-                  local tat = before - whole - borrowed
-                  if tat < now then
-                    s[at], s[at + 1] = 0, 0
-                    return before > now and before - now + 1 or 0
-                  end
-                  s[at], s[at + 1] = tat, b + borrowed * per - part
-                  return before - tat + (part > 0 and 1 or 0)
-                end, consumed = F[37], unusedFrom = function(limit, s, at) -- consumedOfBucket
-                  return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at]
-                end }
-              end
-              F[36] = function(limit, s, at, units) -- takeBucket
-                if s[at] < now then s[at], s[at + 1] = now, 0 end
-                local product = units * limit.part + s[at + 1] % limit.units
-                local part = product % limit.units
-                s[at] = s[at] + units * limit.whole + (product - part) / limit.units
-                s[at + 1] = limit.capacity * limit.units + part
-              end
-              F[37] = function(limit, s, at) -- consumedOfBucket
-                local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
-                if untilFullUs < 0 then return 0 end
-                if limit.part == 0 then return math.ceil(untilFullUs / limit.whole) end
-                local used = math.max(math.ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
-                repeat
-                  used = used + 1
-                  local product = used * limit.part
-                  local usedPart = product % limit.units
-                  local usedUs = used * limit.whole + (product - usedPart) / limit.units
-                until usedUs > untilFullUs or usedUs == untilFullUs and usedPart >= rest
-                return used
-              end
-            end
-          elseif n <= 41 then
-            if n <= 39 then
-              F[38] = function(status, first, last, hasCosts) -- answerStanding
-                if status then F[11](status) end -- push
-                for i = first, last, 3 do
-                  local state = states[list[i]] or F[39](list[i]) -- peekState
-                  F[12](state, 0, F[10](state, hasCosts and list[i + 1] or 0)) -- append, peek
-                end
-              end
-              F[39] = function(position) -- peekState
-                local state = states[position] or peeked[position] or F[5](position, true) -- readState
-                if not state.policy.hasEntries then peeked[position] = state end
-                return state
-              end
-            elseif n <= 40 then
-              F[40] = function(state, each) -- heldOf
-                local entries, total = state.ledger and state.ledger.entries or '', 0
-                for position = 1, #entries, 40 do
-                  local at, _2, held, ends, name = unpackNumbers('<ddddc8', entries, position)
-                  if name == '        ' and ends > now and held > 0 and held < 2 ^ 53 then
-                    total = total + held
-                    if each then each(at, held) end
-                  end
-                end
-                return total
-              end
-            else
-              F[41] = function() -- calendarWindow
-                return { width = 6, arity = 5, period = 1, create = function(capacity, start, finish, following, keepsPrevious)
-                  if following and now >= finish then start, finish = finish, following end
-                  return { kind = 'cw', capacity = capacity, start = start, finish = finish, keepsPrevious = keepsPrevious }
-                end, decode = function(rule)
-                  return string.match(rule, '^6c[wp],%l+,[%w/_+-]+$') and { 0, 0, 0, string.match(rule, '^6cp') }
-                end, impliedId = function(rule)
-                  local per = string.match(rule, ',(%l+)')
-                  return per == 'day' and '/1d' or per == 'week' and '/7d' or '/' .. per
-                end, advance = function(limit, s, at)
-                  if s[at + 2] <= now then
-                    s[at + 3] = limit.keepsPrevious and s[at + 2] >= limit.start and s[at + 1] - s[at + 4] or 0
-                    s[at + 1] = s[at + 4]
-                  end
-                  if s[at + 1] <= s[at + 4] or s[at] > now and s[at] ~= limit.finish then s[at], s[at + 2] = limit.start, limit.finish end
-                  if s[at + 4] == 0 then return end
-                  if s[at + 5] <= now then
-                    if limit.keepsPrevious and s[at + 5] > s[at] then s[at + 3] = s[at + 4] end
-                    s[at + 1] = s[at + 1] - s[at + 4]
-                  end
-                  if s[at + 5] <= now or s[at + 5] > s[at + 2] + 1.25 * (s[at + 2] - s[at]) then s[at + 4], s[at + 5] = 0, 0 end
-                end, move = function(limit, s, at)
-                  local taken = s[at + 2] ~= limit.finish and s[at + 1] - s[at + 4] or 0
-                  local earlier = s[at + 5] ~= limit.finish and s[at + 4] or 0
-                  s[at + 4], s[at + 5] = taken + earlier, math.max(taken > 0 and s[at + 2] or 0, earlier > 0 and s[at + 5] or 0)
-                  s[at], s[at + 2] = limit.start, limit.finish
-                end, wait = function(limit, s, at, cost)
+                end, wait = function(limit, state, cost)
                   if cost > limit.capacity then return 2 ^ 1024 end
-                  local missing = s[at + 1] + cost - limit.capacity
+                  local missing = state[2] + cost - limit.capacity
                   if cost == 0 or missing <= 0 then return 0 end
-                  if s[at + 5] < s[at + 2] then return (missing <= s[at + 4] and s[at + 5] or s[at + 2]) - now end
-                  return (missing <= s[at + 1] - s[at + 4] and s[at + 2] or s[at + 5]) - now
-                end, take = F[67], charge = F[65], give = function(limit, s, at, units, mark) -- takeCount, chargeCount
-                  local takenAt, longest = math.max(mark, -mark), 1.25 * (s[at + 2] - s[at])
-                  local before = s[at] - takenAt
-                  if mark < 0 and before ~= 0 and s[at + 4] > 0 and s[at + 5] - takenAt < longest then
-                    units = math.min(units, s[at + 4])
-                    s[at + 1], s[at + 4] = s[at + 1] - units, s[at + 4] - units
+                  if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
+                  return (missing <= state[2] - state[5] and state[3] or state[6]) - now
+                end, take = F[47], charge = F[48], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                  local takenAt = math.abs(mark)
+                  local beforeStartUs = state[1] - takenAt
+                  local hasMoved = mark < 0 and beforeStartUs ~= 0 and state[5] > 0
+                  if hasMoved and state[6] - takenAt < 1.25 * (state[3] - state[1]) then
+                    local given = math.min(units, state[5])
+                    state[2], state[5] = state[2] - given, state[5] - given
                   else
-                    F[66](limit, s, at, units, takenAt) -- giveCount
-                    s[at + 4] = math.min(s[at + 4], s[at + 1])
-                    if limit.keepsPrevious and before > 0 and before < longest then s[at + 3] = math.max(s[at + 3] - units, 0) end
+                    F[49](limit, state, units, takenAt) -- WindowCount.give
+                    state[5] = math.min(state[5], state[2])
+                    local isFromPrevious = beforeStartUs > 0 and beforeStartUs < 1.25 * (state[3] - state[1])
+                    if limit.keepsPrevious and isFromPrevious then state[4] = math.max(state[4] - units, 0) end
                   end
-                  if s[at + 4] == 0 then s[at + 5] = 0 end
-                end, clear = function(s, at)
-                  if now < s[at + 5] then s[at + 1], s[at + 4], s[at + 5] = s[at + 1] - s[at + 4], 0, 0 end
-                  if now < s[at + 2] then s[at + 1] = s[at + 4] end
-                end, consumed = F[68], unusedFrom = function(limit, s, at) -- countOf
-                  local latest = s[at + 1] > s[at + 4] and s[at + 2] > s[at + 5] and s[at + 2] or s[at + 5]
-                  if limit.keepsPrevious and latest > 0 then return latest + 1.25 * (s[at + 2] - s[at]) end
-                  return s[at + 3] > 0 and s[at + 2] > latest and s[at + 2] or latest
+                  if state[5] == 0 then state[6] = 0 end
+                end, consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.consumed
+                  local lastReturn = state[6]
+                  if state[2] > state[5] and state[3] > lastReturn then lastReturn = state[3] end
+                  if limit.keepsPrevious and lastReturn > 0 then return lastReturn + 1.25 * (state[3] - state[1]) end
+                  return state[4] > 0 and state[3] > lastReturn and state[3] or lastReturn
                 end }
               end
             end
-          elseif n <= 43 then
-            if n <= 42 then
-              F[42] = function(instant) -- score
-                if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
-                return scoreText
+          elseif n <= 26 then
+            if n <= 24 then
+              if n <= 23 then
+                F[23] = function(rule) -- CalendarWindow.impliedId
+                  local period = string.match(rule, ',(%l+)')
+                  if period == 'day' then
+                    return '/1d'
+                  elseif period == 'week' then return '/7d' end
+                  return '/' .. period
+                end
+              else
+                F[24] = function(limit, oldState) -- CalendarWindow.move
+                  local state = { unpack(oldState) }
+                  limit.algorithm.advance(limit, state)
+                  local own = state[3] ~= limit.ends and state[2] - state[5] or 0
+                  local earlier = state[6] ~= limit.ends and state[5] or 0
+                  state[5] = own + earlier
+                  state[6] = math.max(own > 0 and state[3] or 0, earlier > 0 and state[6] or 0)
+                  state[1], state[3] = limit.start, limit.ends
+                  return state
+                end
+              end
+            elseif n <= 25 then
+              F[25] = function(instant) -- scoreOf
+                if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
+                return cachedScore
               end
             else
-              F[43] = function(member) -- unitsOf
+              F[26] = function(units, id) -- memberOf
+                return string.format('%d:', units) .. id
+              end
+            end
+          elseif n <= 28 then
+            if n <= 27 then
+              F[27] = function(member) -- unitsOf
                 return tonumber(string.match(member, '^(%d+):'))
               end
-            end
-          elseif n <= 44 then
-            F[44] = function(limit, s, at) -- settleEnds
-              local key, skip = limit.entries, limit.skip or 0
-              local first = s[at] ~= 0 and call('ZRANGE', key, skip, skip, 'WITHSCORES')[2]
-              if not first then
-                s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
-                return
+            else
+              F[28] = function(limit, state) -- refreshEnds
+                local skip = limit.skip or 0
+                local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
+                if not firstScore then
+                  state[1], state[2], state[3], state[4] = 0, 0, 0, 0
+                  return
+                end
+                local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
+                local latest = limit.skip and now + state[4] or 2 ^ 1024
+                state[2] = math.min(tonumber(firstScore), latest)
+                state[3] = math.min(tonumber(lastScore), latest)
               end
-              local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')[2]
-              local latest = limit.skip and now + s[at + 3] or 2 ^ 1024
-              s[at + 1], s[at + 2] = math.min(tonumber(first), latest), math.min(tonumber(last), latest)
+            end
+          elseif n <= 29 then
+            F[29] = function(limit, state, units, id) -- putPermit
+              local ends = now + limit.ttlUs
+              local score = F[25](ends) -- scoreOf
+              if units == 1 then
+                call('ZADD', limit.entries, score, '1:' .. id)
+              else
+                call('ZADD', limit.entries, score, F[26](units, id), score, '0:' .. id) -- memberOf
+              end
+              if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
+              return ends
             end
           else
-            F[45] = function(limit, s, at, id) -- findPermit
-              if s[at] == 0 then return nil end
-              local single = call('ZSCORE', limit.entries, '1:' .. id)
-              local ends = tonumber(single or call('ZSCORE', limit.entries, '0:' .. id) or 0)
-              if ends <= now then return nil end
-              if single then return 1, ends end
-              for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[42](ends), F[42](ends))) do -- score, score
-                local units, own = string.match(member, '^(%d+):(.*)$')
-                if own == id and units ~= '0' then return tonumber(units), ends end
-              end
+            F[30] = function() -- Concurrency.define
+              return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
+                return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
+              end, parseRule = function(rule)
+                return rule == 'cc' and {}
+              end, advance = function(limit, state)
+                if state[1] == 0 then return end
+                if state[3] > now + state[4] then
+                  if not limit.skip then
+                    local latest = F[25](now + state[4]) -- scoreOf
+                    for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
+                      call('ZADD', limit.entries, latest, member)
+                    end
+                  end
+                  F[28](limit, state) -- refreshEnds
+                end
+                if now >= state[2] then
+                  do
+                    local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                    for _2, member in ipairs(ended) do
+                      state[1] = state[1] - F[27](member) -- unitsOf
+                    end
+                    if limit.skip then
+                      limit.skip = #ended
+                    else
+                      call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                    end
+                    F[28](limit, state) -- refreshEnds
+                  end
+                end
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                local missing = state[1] + cost - limit.capacity
+                if cost == 0 or missing <= 0 then return 0 end
+                if missing == 1 then return state[2] - now end
+                local from = limit.skip or 0
+                repeat
+                  local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
+                  for index = 1, #chunk, 2 do
+                    local member, score = chunk[index], chunk[index + 1]
+                    missing = missing - F[27](member) -- unitsOf
+                    if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
+                  end
+                  from = from + 32
+                until #chunk < 64
+                return 2 ^ 1024
+              end, take = function(limit, state, units, id)
+                if not id then return end
+                local ends = F[29](limit, state, units, id) -- putPermit
+                limit.mayLackExpiry = true
+                if state[1] == 0 or ends < state[2] then state[2] = ends end
+                if ends > state[3] then state[3] = ends end
+                state[1] = state[1] + units
+              end, charge = function()
+              end, give = function()
+              end, consumed = function(_limit, state)
+                return state[1]
+              end, unusedFrom = function(_limit, state)
+                return state[1] > 0 and state[3] or 0
+              end }
             end
           end
-        elseif n <= 52 then
-          if n <= 48 then
-            if n <= 46 then
-              F[46] = function(limit, s, at, units, id) -- putPermit
-                local ends = now + limit.window
-                if units == 1 then
-                  call('ZADD', limit.entries, F[42](ends), '1:' .. id) -- score
-                else
-                  call('ZADD', limit.entries, F[42](ends), string.format('%d:', units) .. id, F[42](ends), '0:' .. id) -- score, score
+        elseif n <= 38 then
+          if n <= 34 then
+            if n <= 32 then
+              if n <= 31 then
+                F[31] = function(limit, state, id) -- Concurrency.find
+                  if state[1] == 0 then return nil end
+                  local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
+                  local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
+                  if ends <= now then return nil end
+                  if singleScore then return 1, ends end
+                  for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[25](ends), F[25](ends))) do -- scoreOf, scoreOf
+                    local units, memberId = string.match(member, '^(%d+):(.*)$')
+                    if memberId == id and units ~= '0' then return tonumber(units), ends end
+                  end
+                  return nil
                 end
-                if limit.window > s[at + 3] then s[at + 3] = limit.window end
-                return ends
-              end
-            elseif n <= 47 then
-              F[47] = function() -- concurrency
-                return { width = 4, arity = 3, create = function(capacity, ttl, suffix)
-                  return { kind = 'cc', capacity = capacity, window = ttl, suffix = suffix }
-                end, decode = function(rule)
-                  return rule == 'cc' and {}
-                end, advance = function(limit, s, at)
-                  if s[at] == 0 then return end
-                  local key = limit.entries
-                  local latest = now + s[at + 3]
-                  if s[at + 2] > latest then
-                    local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. F[42](latest), '+inf') -- score
-                    for i = 1, #late do
-                      call('ZADD', key, F[42](latest), late[i]) -- score
-                    end
-                    F[44](limit, s, at) -- settleEnds
-                  end
-                  if now < s[at + 1] then return end
-                  local ended = call('ZRANGEBYSCORE', key, '-inf', F[42](now)) -- score
-                  for i = 1, #ended do
-                    s[at] = s[at] - F[43](ended[i]) -- unitsOf
-                  end
-                  if limit.skip then
-                    limit.skip = #ended
-                  else
-                    call('ZREMRANGEBYSCORE', key, '-inf', F[42](now)) -- score
-                  end
-                  F[44](limit, s, at) -- settleEnds
-                end, wait = function(limit, s, at, cost)
-                  if cost > limit.capacity then return 2 ^ 1024 end
-                  local missing = s[at] + cost - limit.capacity
-                  if cost == 0 or missing <= 0 then return 0 end
-                  if missing == 1 then return s[at + 1] - now end
-                  local from, held = limit.skip or 0, nil
-                  repeat
-                    held = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
-                    for i = 1, #held, 2 do
-                      missing = missing - F[43](held[i]) -- unitsOf
-                      if missing <= 0 then return math.min(tonumber(held[i + 1]), s[at + 2]) - now end
-                    end
-                    from = from + 32
-                  until #held < 64
-                  return 2 ^ 1024
-                end, take = function(limit, s, at, units, permit)
-                  if not permit then return end
-                  local ends = F[46](limit, s, at, units, permit) -- putPermit
-                  limit.renewed = true
-                  if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
-                  if ends > s[at + 2] then s[at + 2] = ends end
-                  s[at] = s[at] + units
-                end, charge = function()
-                end, give = function()
-                end, consumed = function(_2, s, at)
-                  return s[at]
-                end, unusedFrom = function(_2, s, at)
-                  return s[at] > 0 and s[at + 2] or 0
-                end, find = F[45], release = function(limit, s, at, id) -- findPermit
-                  local units = s[at] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1 and 1 or F[45](limit, s, at, id) -- findPermit
+              else
+                F[32] = function(limit, state, id) -- Concurrency.release
+                  local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
+                  local units = wasSingle and 1 or F[31](limit, state, id) -- Concurrency.find
                   if not units then return nil end
-                  if units > 1 then call('ZREM', limit.entries, string.format('%d:', units) .. id, '0:' .. id) end
-                  s[at] = s[at] - units
-                  F[44](limit, s, at) -- settleEnds
+                  if units > 1 then call('ZREM', limit.entries, F[26](units, id), '0:' .. id) end -- memberOf
+                  state[1] = state[1] - units
+                  F[28](limit, state) -- refreshEnds
                   return units, now
-                end, extend = function(limit, s, at, id)
-                  local units = F[45](limit, s, at, id) -- findPermit
-                  if not units then return nil end
-                  local ends = F[46](limit, s, at, units, id) -- putPermit
-                  F[44](limit, s, at) -- settleEnds
-                  return units, ends
-                end }
+                end
+              end
+            elseif n <= 33 then
+              F[33] = function(limit, state, id) -- Concurrency.extend
+                local units = F[31](limit, state, id) -- Concurrency.find
+                if not units then return nil end
+                local ends = F[29](limit, state, units, id) -- putPermit
+                F[28](limit, state) -- refreshEnds
+                return units, ends
               end
             else
-              F[48] = function() -- fixedWindow
-                return { width = 2, arity = 3, period = 1, create = function(capacity, window, grid)
-                  if not grid then grid = window end
-                  return { kind = 'fw', capacity = capacity, window = window, grid = grid }
-                end, decode = function(rule, numbersIn)
+              F[34] = function() -- FixedWindow.define
+                return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, gridUs)
+                  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = gridUs or windowUs }
+                end, parseRule = function(rule, numbersIn)
                   return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
-                end, advance = function(limit, s, at)
-                  local start, window = s[at], limit.window
-                  if now - start >= window then s[at + 1] = 0 end
-                  if s[at + 1] == 0 or start - now > window then s[at] = now - now % limit.grid end
-                end, wait = function(limit, s, at, cost)
+                end, advance = function(limit, state)
+                  if now - state[1] >= limit.windowUs then state[2] = 0 end
+                  if state[2] == 0 or state[1] - now > limit.windowUs then state[1] = now - now % limit.gridUs end
+                end, wait = function(limit, state, cost)
                   if cost > limit.capacity then return 2 ^ 1024 end
-                  if cost == 0 or s[at + 1] + cost <= limit.capacity then return 0 end
-                  return s[at] + limit.window - now
-                end, take = F[67], charge = F[65], give = F[66], consumed = F[68], unusedFrom = function(limit, s, at) -- takeCount, chargeCount, giveCount, countOf
-                  return s[at + 1] > 0 and s[at] + limit.window or 0
+                  if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
+                  return state[1] + limit.windowUs - now
+                end, take = F[47], charge = F[48], give = F[49], consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                  return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
             end
-          elseif n <= 50 then
-            if n <= 49 then
-              F[49] = function(limit, work) -- eachOldest
-                local key, from = limit.entries, limit.skip or 0
-                while true do
-                  local list2 = call('LRANGE', key, from, from + 32 - 1)
-                  for i = 1, #list2 do
-                    local instant, units = unpackNumbers('<dd', list2[i])
-                    if work(instant, units) then return end
+          elseif n <= 36 then
+            if n <= 35 then
+              F[35] = function(limit, visit) -- visitOldest
+                local from = limit.skip or 0
+                repeat
+                  local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
+                  for index = 1, #chunk do
+                    local instant, units = unpackNumbers('<dd', chunk[index])
+                    if visit(instant, units) then return end
                   end
-                  if #list2 < 32 then return end
                   from = from + 32
-                end
+                until #chunk < 32
               end
             else
-              F[50] = function(key, instant) -- indexAt
-                local low, high = -call('LLEN', key), -1
-                while low < high do
-                  local middle = math.ceil((low + high) / 2)
-                  if unpackNumbers('<dd', call('LINDEX', key, middle)) <= instant then
-                    low = middle
-                  else
-                    high = middle - 1
-                  end
-                end
-                return high
+              F[36] = function(limit, index) -- instantAt
+                local entry = call('LINDEX', limit.entries, index)
+                return entry and unpackNumbers('<dd', entry) or 0
               end
             end
-          elseif n <= 51 then
-            F[51] = function(limit, s, at) -- clearLog
-              s[at], s[at + 1], s[at + 2] = 0, 0, 0
+          elseif n <= 37 then
+            F[37] = function(limit, instant) -- searchEntry
+              local low, high = -call('LLEN', limit.entries), -1
+              while low < high do
+                local middle = math.ceil((low + high) / 2)
+                if F[36](limit, middle) <= instant then -- instantAt
+                  low = middle
+                else
+                  high = middle - 1
+                end
+              end
+              return high
+            end
+          else
+            F[38] = function(limit, state) -- clearLog
+              state[1], state[2], state[3] = 0, 0, 0
               if limit.skip then
                 limit.skip = 2 ^ 31
               else
-                F[69](limit.entries) -- drop
-              end
-            end
-          else
-            F[52] = function(limit, s, at, units, from, isJoined) -- pushEntry
-              local instant, key = math.max(from, s[at + 1]), limit.entries
-              local newest = s[at] > 0 and (isJoined or s[at + 1] == instant) and call('LINDEX', key, -1)
-              if s[at] == 0 then s[at + 2] = instant end
-              s[at], s[at + 1] = s[at] + units, instant
-              if limit.skip then return end
-              if newest then
-                local _2, there = unpackNumbers('<dd', newest)
-                call('LSET', key, -1, pack('<dd', instant, there + units))
-              else
-                call('RPUSH', key, pack('<dd', instant, units))
-                limit.renewed = true
+                F[50](limit.entries) -- Entries.delete
               end
             end
           end
-        elseif n <= 55 then
-          if n <= 53 then
-            F[53] = function() -- slidingLog
-              return { width = 3, arity = 3, create = function(capacity, window, suffix)
-                return { kind = 'sl', capacity = capacity, window = window, suffix = suffix }
-              end, mark = 1, decode = function(rule, numbersIn)
-                return numbersIn(rule, '^sl,(%d+)$')
-              end, advance = function(limit, s, at)
-                if s[at] == 0 then return end
-                local used, window = s[at], limit.window
-                if s[at + 1] - now > window then
-                  F[51](limit, s, at) -- clearLog
-                  return F[52](limit, s, at, used, now) -- pushEntry
+        elseif n <= 42 then
+          if n <= 40 then
+            if n <= 39 then
+              F[39] = function(limit, state, units, from, movesNewest) -- addEntry
+                local instant = math.max(from, state[2])
+                local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
+                local newest = isShared and call('LINDEX', limit.entries, -1)
+                if state[1] == 0 then state[3] = instant end
+                state[1], state[2] = state[1] + units, instant
+                if limit.skip then return end
+                if newest then
+                  local _2, newestUnits = unpackNumbers('<dd', newest)
+                  call('LSET', limit.entries, -1, pack('<dd', instant, newestUnits + units))
+                else
+                  call('RPUSH', limit.entries, pack('<dd', instant, units))
+                  limit.mayLackExpiry = true
                 end
-                if now - s[at + 2] < window then return end
-                if now - s[at + 1] >= window then return F[51](limit, s, at) end -- clearLog
-                local dropped, oldest = 0, 0
-                F[49](limit, function(instant, units) -- eachOldest
-                  if now - instant < window then
-                    oldest = instant
+              end
+            else
+              F[40] = function(limit, state) -- dropExpired
+                local dropped, unitsLeft, oldestAt = 0, state[1], nil
+                F[35](limit, function(instant, units) -- visitOldest
+                  if not (now - instant >= limit.windowUs) then
+                    oldestAt = instant
                     return true
                   end
-                  dropped, used = dropped + 1, used - units
+                  dropped, unitsLeft = dropped + 1, unitsLeft - units
                 end)
-                if oldest == 0 then return F[51](limit, s, at) end -- clearLog
+                if not oldestAt then
+                  F[38](limit, state) -- clearLog
+                  return
+                end
                 if limit.skip then
                   limit.skip = limit.skip + dropped
                 else
                   call('LTRIM', limit.entries, dropped, -1)
                 end
-                s[at], s[at + 2] = used, oldest
-              end, wait = function(limit, s, at, cost)
+                state[1], state[3] = unitsLeft, oldestAt
+              end
+            end
+          elseif n <= 41 then
+            F[41] = function() -- SlidingLog.define
+              return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
+                return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
+              end, parseRule = function(rule, numbersIn)
+                return numbersIn(rule, '^sl,(%d+)$')
+              end, advance = function(limit, state)
+                local units = state[1]
+                if units == 0 then return end
+                if state[2] - now > limit.windowUs then
+                  F[38](limit, state) -- clearLog
+                  F[39](limit, state, units, now) -- addEntry
+                elseif not (now - state[3] >= limit.windowUs) then
+                  return
+                elseif now - state[2] >= limit.windowUs then
+                  F[38](limit, state) -- clearLog
+                else
+                  F[40](limit, state) -- dropExpired
+                end
+              end, wait = function(limit, state, cost)
                 if cost > limit.capacity then return 2 ^ 1024 end
-                local missing = s[at] + cost - limit.capacity
+                local missing = state[1] + cost - limit.capacity
                 if cost == 0 or missing <= 0 then return 0 end
-                local free = s[at + 2]
+                local lastNeededAt = state[3]
                 if missing > 1 then
-                  F[49](limit, function(instant, units) -- eachOldest
-                    free, missing = instant, missing - units
+                  F[35](limit, function(instant, units) -- visitOldest
+                    lastNeededAt, missing = instant, missing - units
                     return missing <= 0
                   end)
-                  if missing > 0 then free = s[at + 1] end
+                  if missing > 0 then lastNeededAt = state[2] end
                 end
-                return free + limit.window - now
-              end, take = function(limit, s, at, units)
-                F[52](limit, s, at, units, now) -- pushEntry
-              end, charge = function(limit, s, at, units)
-                local charged = math.min(units, 4000000000000000 - s[at])
+                return lastNeededAt + limit.windowUs - now
+              end, take = function(limit, state, units)
+                F[39](limit, state, units, now) -- addEntry
+              end, charge = function(limit, state, units)
+                local charged = math.min(units, 4000000000000000 - state[1])
                 if charged <= 0 then return end
-                local isFull = s[at] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
-                local step = isFull and limit.soft and limit.window / 100 or 1
-                F[52](limit, s, at, charged, math.ceil(now / step) * step, isFull and not limit.soft) -- pushEntry
-              end, give = function(limit, s, at, units, takenAt)
-                local key, left, index = limit.entries, units, takenAt < s[at + 1] and F[50](limit.entries, takenAt) or -1 -- indexAt
-                while left > 0 and s[at] > 0 do
-                  local text = call('LINDEX', key, index)
-                  if not text then break end
-                  local instant, there = unpackNumbers('<dd', text)
-                  if takenAt == 2 ^ 1024 or instant == takenAt then
-                    local given2 = math.min(left, there)
-                    left, s[at] = left - given2, s[at] - given2
-                    if given2 < there then
-                      call('LSET', key, index, pack('<dd', instant, there - given2))
-                    elseif index == -1 then
-                      call('RPOP', key)
-                    else
-                      call('LSET', key, index, 'given')
-                      call('LREM', key, -1, 'given')
+                local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
+                if isFull and limit.isSoft then
+                  local stepUs = limit.windowUs / 100
+                  F[39](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+                else
+                  F[39](limit, state, charged, now, isFull) -- addEntry
+                end
+              end, give = function(limit, state, units, takenAt)
+                local wereTakenLast = takenAt == 2 ^ 1024
+                local index = takenAt < state[2] and F[37](limit, takenAt) or -1 -- searchEntry
+                local left = units
+                while left > 0 and state[1] > 0 do
+                  local entry = call('LINDEX', limit.entries, index)
+                  if not entry then break end
+                  local instant, entryUnits = unpackNumbers('<dd', entry)
+                  if wereTakenLast or instant == takenAt then
+                    local given = math.min(left, entryUnits)
+                    do
+                      local units2 = entryUnits - given
+                      if units2 > 0 then
+                        call('LSET', limit.entries, index, pack('<dd', instant, units2))
+                      elseif index == -1 then
+                        call('RPOP', limit.entries)
+                      else
+                        call('LSET', limit.entries, index, 'given')
+                        call('LREM', limit.entries, -1, 'given')
+                      end
                     end
-                    if takenAt ~= 2 ^ 1024 then break end
+                    state[1] = state[1] - given
+                    left = wereTakenLast and left - given or 0
                   elseif instant < takenAt then
                     break
                   else
                     index = index - 1
                   end
                 end
-                local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
-                s[at + 1] = newest and unpackNumbers('<dd', newest) or 0
-                s[at + 2] = oldest and unpackNumbers('<dd', oldest) or 0
-              end, consumed = function(_2, s, at)
-                return s[at]
-              end, unusedFrom = function(limit, s, at)
-                return s[at] > 0 and s[at + 1] + limit.window or 0
+                state[3] = F[36](limit, 0) -- instantAt
+                state[2] = F[36](limit, -1) -- instantAt
+              end, consumed = function(_limit, state)
+                return state[1]
+              end, unusedFrom = function(limit, state)
+                return state[1] > 0 and state[2] + limit.windowUs or 0
               end }
             end
-          elseif n <= 54 then
-            F[54] = function(limit, s) -- entriesOf
-              local entries = {}
-              for i, entry in ipairs(redis.pcall('LRANGE', limit.entries, 0, -1)) do
-                entries[i] = { unpackNumbers('<dd', entry) }
-              end
-              return entries[1] and entries or { { s[2], s[1] } }
+          else
+            F[42] = function(limit, state) -- consumed
+              local leftUs = state[1] + limit.windowUs - now
+              return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+            end
+          end
+        elseif n <= 44 then
+          if n <= 43 then
+            F[43] = function() -- SlidingWindow.define
+              return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
+                return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
+              end, parseRule = function(rule, numbersIn)
+                return numbersIn(rule, '^sw,(%d+)$')
+              end, advance = function(limit, state)
+                local passedUs = now - state[1]
+                if passedUs >= limit.windowUs then
+                  state[3] = passedUs < 2 * limit.windowUs and state[2] or 0
+                  state[2] = 0
+                  state[1] = now - now % limit.windowUs
+                elseif passedUs < 0 then
+                  local isEmpty = state[2] == 0 and state[3] == 0
+                  if isEmpty or -passedUs > limit.windowUs then state[1] = now - now % limit.windowUs end
+                end
+              end, wait = function(limit, state, cost)
+                if cost > limit.capacity then return 2 ^ 1024 end
+                if cost == 0 then return 0 end
+                local windowEnd, previous = state[1] + limit.windowUs, state[3]
+                local spare = limit.capacity - cost - state[2]
+                if spare < 0 then
+                  windowEnd, previous, spare = windowEnd + limit.windowUs, state[2], limit.capacity - cost
+                elseif previous <= spare or previous * (windowEnd - now) / limit.windowUs <= spare then return 0 end
+                local leftUs = math.floor(spare / previous * limit.windowUs)
+                while previous * leftUs / limit.windowUs > spare do
+                  leftUs = leftUs - 1
+                end
+                while previous * (leftUs + 1) / limit.windowUs <= spare do
+                  leftUs = leftUs + 1
+                end
+                return windowEnd - leftUs - now
+              end, take = F[47], charge = function(limit, state, units) -- WindowCount.take
+                local room = 4000000000000000 - F[42](limit, state) -- consumed
+                state[2] = state[2] + math.max(math.min(units, room), 0)
+              end, give = function(limit, state, units, takenAt)
+                local toPrevious = 0
+                if takenAt >= state[1] then
+                  local toCurrent = math.min(units, state[2])
+                  state[2] = state[2] - toCurrent
+                  if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
+                elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
+                state[3] = math.max(state[3] - toPrevious, 0)
+              end, consumed = F[42], unusedFrom = function(limit, state) -- consumed
+                if state[2] > 0 then return state[1] + 2 * limit.windowUs end
+                return state[3] > 0 and state[1] + limit.windowUs or 0
+              end }
             end
           else
-            F[55] = function(limit, s, at, time2, units) -- fillLog
-              if units > 0 and now - time2 < limit.window then F[52](limit, s, at, units, time2) end -- pushEntry
+            F[44] = function(limit) -- maxUnits
+              local exact = math.floor(2 ^ 52 / limit.units)
+              local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
+              return math.max(limit.capacity, math.min(exact, inTime))
+            end
+          end
+        elseif n <= 45 then
+          F[45] = function(limit, state, cost) -- TokenBucket.waitForSlot
+            local delayUs = state[1] - now + (state[2] % limit.units > 0 and 1 or 0)
+            local leadUs = cost * limit.wholeUs < 100000 and 5000 or 0
+            return math.max(delayUs - leadUs, 0)
+          end
+        else
+          F[46] = function(_limit, state) -- WindowCount.consumed
+            return state[2]
+          end
+        end
+      elseif n <= 61 then
+        if n <= 53 then
+          if n <= 49 then
+            if n <= 47 then
+              F[47] = function(_limit, state, units) -- WindowCount.take
+                state[2] = state[2] + units
+              end
+            elseif n <= 48 then
+              F[48] = function(_limit, state, units) -- WindowCount.charge
+                local capped = math.min(state[2] + units, 4000000000000000)
+                state[2] = math.max(state[2], capped)
+              end
+            else
+              F[49] = function(_limit, state, units, takenAt) -- WindowCount.give
+                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+              end
+            end
+          elseif n <= 51 then
+            if n <= 50 then
+              F[50] = function(name) -- Entries.delete
+                if call('EXISTS', name) == 1 then call('DEL', name) end
+              end
+            else
+              F[51] = function(key) -- Holds.list
+                local entries, holds = key.ledger and key.ledger.entries or '', {}
+                for offset = 1, #entries, 40 do
+                  local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
+                  if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
+                end
+                return holds
+              end
+            end
+          elseif n <= 52 then
+            F[52] = function(key, since) -- Holds.heldUnits
+              if not key.ledger then return 0 end
+              local total = 0
+              for _2, hold in ipairs(F[51](key)) do -- Holds.list
+                if not since or hold.periodStart >= since then total = total + hold.units end
+              end
+              return total
+            end
+          else
+            F[53] = function(limit, state, units) -- ownUnits
+              if not (limit.isSoft and limit.isTokenBucket) then return units end
+              local left = limit.capacity - limit.algorithm.consumed(limit, state)
+              return math.min(units, math.max(left, 0))
             end
           end
         elseif n <= 57 then
-          if n <= 56 then
-            F[56] = function(limit, s, at) -- consumedOfWindow
-              return s[at + 1] + math.min(math.ceil(s[at + 2] * (s[at] + limit.window - now) / limit.window), s[at + 2])
-            end
-          else
-            F[57] = function() -- slidingWindow
-              return { width = 3, arity = 2, create = function(capacity, window)
-                return { kind = 'sw', capacity = capacity, window = window }
-              end, decode = function(rule, numbersIn)
-                return numbersIn(rule, '^sw,(%d+)$')
-              end, advance = function(limit, s, at)
-                local window = limit.window
-                local passed = now - s[at]
-                if passed >= window then
-                  if passed < 2 * window then
-                    s[at + 2] = s[at + 1]
-                  else
-                    s[at + 2] = 0
+          if n <= 55 then
+            if n <= 54 then
+              F[54] = function(key, units) -- KeyState.charge
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  limit.algorithm.advance(limit, state)
+                  limit.algorithm.charge(limit, state, F[53](limit, state, units)) -- ownUnits
+                end
+              end
+            else
+              F[55] = function(policy, value, offset) -- readStates
+                local states, limits = { nil }, policy.limits
+                for index = 1, #limits do
+                  local algorithm = limits[index].algorithm
+                  local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                  if not state then
+                    states = nil
+                    break
                   end
-                  s[at + 1] = 0
-                  s[at] = now - now % window
-                elseif -passed > window or passed < 0 and s[at + 1] == 0 and s[at + 2] == 0 then s[at] = now - now % window end
-              end, wait = function(limit, s, at, cost)
-                local capacity = limit.capacity
-                if cost > capacity then return 2 ^ 1024 end
-                if cost == 0 then return 0 end
-                local window = limit.window
-                local finish, before, spare = s[at] + window, s[at + 2], capacity - cost - s[at + 1]
-                if spare < 0 then
-                  finish, before, spare = finish + window, s[at + 1], capacity - cost
-                elseif before <= spare or before * (finish - now) / window <= spare then return 0 end
-                local left = math.floor(spare / before * window)
-                while before * left / window > spare do
-                  left = left - 1
+                  states[index] = state
+                  offset = offset + 8 * algorithm.width
                 end
-                while before * (left + 1) / window <= spare do
-                  left = left + 1
-                end
-                return finish - left - now
-              end, take = F[67], charge = function(limit, s, at, units) -- takeCount
-                local maxUnits = 4000000000000000 - F[56](limit, s, at) -- consumedOfWindow
-                s[at + 1] = s[at + 1] + math.max(math.min(units, maxUnits), 0)
-              end, give = function(limit, s, at, units, takenAt)
-                local left = units
-                if takenAt >= s[at] then
-                  local given2 = math.min(left, s[at + 1])
-                  s[at + 1] = s[at + 1] - given2
-                  if takenAt == 2 ^ 1024 then
-                    left = left - given2
-                  else
-                    left = 0
+                return states, offset
+              end
+            end
+          elseif n <= 56 then
+            F[56] = function(key) -- readUnusualValue
+              local policy, value = key.policy, key.value
+              local rulesAt
+              repeat
+                local offset = 1
+                if string.sub(key.value, 1, #'!') == '!' then
+                  offset = F[103](key) -- readMarkedPiece
+                  if not offset then
+                    rulesAt = nil
+                    break
                   end
-                elseif takenAt < s[at] - limit.window then left = 0 end
-                s[at + 2] = math.max(s[at + 2] - left, 0)
-              end, consumed = F[56], unusedFrom = function(limit, s, at) -- consumedOfWindow
-                if s[at + 1] > 0 then return s[at] + 2 * limit.window end
-                return s[at + 2] > 0 and s[at] + limit.window or 0
-              end }
-            end
-          end
-        elseif n <= 58 then
-          F[58] = function(s) -- newestWindow
-            return s[1], s[2]
-          end
-        else
-          F[59] = function(limit, s, at, entries) -- fillWindow
-            local start, current, previous = now - now % limit.window, 0, 0
-            for _2, entry in ipairs(entries) do
-              local time2, units = unpack(entry)
-              if time2 >= start then
-                current = current + units
-              elseif now - time2 < limit.window then previous = previous + units end
-            end
-            s[at], s[at + 1], s[at + 2] = start, current, previous
-          end
-        end
-      elseif n <= 72 then
-        if n <= 65 then
-          if n <= 62 then
-            if n <= 60 then
-              F[60] = function(limit) -- unitsMax
-                return math.max(limit.capacity, math.min(math.floor(2 ^ 52 / limit.units), math.floor(3153600000000000 / (limit.period / limit.units))))
-              end
-            elseif n <= 61 then
-              F[61] = function(limit, s, at, units, used) -- overdraw
-                F[36](limit, s, at, units) -- takeBucket
-                s[at + 1] = s[at + 1] + math.max(used - limit.capacity, 0) * limit.units
-              end
-            else
-              F[62] = function(limit, s) -- levelOf
-                local tat, ceilingAndRest, units = s[1], s[2], limit.units
-                return math.min(((tat - now) * units + ceilingAndRest % units) / limit.period, math.floor(ceilingAndRest / units))
-              end
-            end
-          elseif n <= 63 then
-            F[63] = function(limit, s, at, level) -- setLevel
-              local units = math.min(math.ceil(level), limit.capacity)
-              F[36](limit, s, at, units) -- takeBucket
-              s[at] = s[at] - math.floor(math.max(units - level, 0) * limit.period / limit.units + 0.5)
-            end
-          elseif n <= 64 then
-            F[64] = function(limit, s, at, cost) -- waitForSlot
-              local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-              return math.max(delay - (cost * limit.whole < 100000 and 5000 or 0), 0)
-            end
-          else
-            F[65] = function(_2, s, at, units) -- chargeCount
-              s[at + 1] = math.max(s[at + 1], math.min(s[at + 1] + units, 4000000000000000))
-            end
-          end
-        elseif n <= 68 then
-          if n <= 66 then
-            F[66] = function(_2, s, at, units, takenAt) -- giveCount
-              if takenAt >= s[at] then s[at + 1] = math.max(s[at + 1] - units, 0) end
-            end
-          elseif n <= 67 then
-            F[67] = function(_2, s, at, units) -- takeCount
-              s[at + 1] = s[at + 1] + units
-            end
-          else
-            F[68] = function(_2, s, at) -- countOf
-              return s[at + 1]
-            end
-          end
-        elseif n <= 70 then
-          if n <= 69 then
-            F[69] = function(key) -- drop
-              if call('EXISTS', key) == 1 then call('DEL', key) end
-            end
-          else
-            F[70] = function(limit, kind, s, at, units) -- ownUnits
-              if not (limit.soft and limit.isBucket) then return units end
-              return math.min(units, math.max(limit.capacity - kind.consumed(limit, s, at), 0))
-            end
-          end
-        elseif n <= 71 then
-          F[71] = function(state, units, storesChoice) -- charge
-            if storesChoice and state.policy.hasCounts then F[121](state) end -- choose
-            local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
-            for i, limit in ipairs(state.limits) do
-              kinds[i].advance(limit, s, ats[i])
-              kinds[i].charge(limit, s, ats[i], F[70](limit, kinds[i], s, ats[i], units)) -- ownUnits
-            end
-          end
-        else
-          F[72] = function(state, units, takenAt, marks, lacking, isUndone) -- giveBack
-            local ledger = state.ledger and F[24](state) -- openLedger
-            if ledger and takenAt <= ledger.resetAt then return false end
-            local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
-            for i = 1, #limits do
-              local limit, kind, at = limits[i], kinds[i], ats[i]
-              local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
-              kind.advance(limit, s, at)
-              if own > 0 and ledger and limit.isBucket then
-                local refunds, full = ledger.refunds and ledger.refunds[i], s[at] > now and s[at] or now
-                local last = refunds and F[122](refunds, full) or full -- positionOf
-                local size = kind.give(limit, s, at, own, mark and (refunds and F[124](refunds, mark) or mark) or takenAt) -- instantOf
-                local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.list[1])
-                if size > 0 and not isLast then
-                  ledger.refunds = ledger.refunds or F[128](state, '') -- readRefunds
-                  F[126](ledger.refunds[i], mark ~= 2 ^ 1024 and mark or last - size, size) -- addRefund
                 end
-              elseif own > 0 then kind.give(limit, s, at, own, mark or takenAt, isUndone) end
-            end
-            return true
-          end
-        end
-      elseif n <= 79 then
-        if n <= 75 then
-          if n <= 73 then
-            F[73] = function(state, action, permit) -- onPermit
-              local units, ends, limits, kinds, ats = nil, 2 ^ 1024, state.limits, state.policy.kinds, state.policy.ats
-              for i = 1, #limits do
-                kinds[i].advance(limits[i], state.s, ats[i])
-                if kinds[i][action] then
-                  local own, its = kinds[i][action](limits[i], state.s, ats[i], permit)
-                  if own and its < ends then units, ends = own, its end
-                end
-              end
-              return units, ends
-            end
-          elseif n <= 74 then
-            F[74] = function(wait) -- waitNumber
-              return wait == 2 ^ 1024 and -1 or wait
-            end
-          else
-            F[75] = function(levels, position) -- addLevels
-              if not policyOf[position].isWatched then return levels end
-              local state = F[39](position) -- peekState
-              F[10](state, 0) -- peek
-              levels = levels or {}
-              for i, limit in ipairs(state.limits) do
-                local at, kind = state.policy.ats[i], state.policy.kinds[i]
-                local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-                F[40](state, function(instant, held) -- heldOf
-                  if instant >= since then used = used - held end
-                end)
-                levels[#levels + 1] = math.max(used, 0)
-              end
-              return levels
-            end
-          end
-        elseif n <= 77 then
-          if n <= 76 then
-            F[76] = function(levels) -- pushLevels
-              F[11]('!') -- push
-              for _2, level in ipairs(levels) do
-                F[11](level) -- push
-              end
-            end
-          else
-            F[77] = function(number) -- readOldest
-              local value = number and values[number]
-              if not value or #value < 24 then return nil end
-              local since, headStart, ends = unpackNumbers('<ddd', value)
-              if ends > now and ends <= now + 10000000 + 250000 then return string.sub(value, 25), since, headStart, ends end
-            end
-          end
-        elseif n <= 78 then
-          F[78] = function(waiter, part) -- yieldFor
-            local id, since, headStart, ends = F[77](waiter[2 * part + 2]) -- readOldest
-            if not id or id == waiter[1] or since + headStart >= now - waiter[2] then return 0 end
-            return math.min(math.max(ends - 250000 - now, 5000), 100000)
-          end
-        else
-          F[79] = function(waiter, part) -- isBehind
-            local id, since = F[77](waiter[2 * part + 2]) -- readOldest
-            return id and id ~= waiter[1] and since <= now - waiter[2]
-          end
-        end
-      elseif n <= 82 then
-        if n <= 80 then
-          F[80] = function(waiter, isAllowed) -- recordWaiter
-            for at = 4, #waiter, 2 do
-              local number, keepUs, own = waiter[at], waiter[at + 1], now - waiter[2]
-              local id, since = F[77](number) -- readOldest
-              if isAllowed and id == waiter[1] then
-                values[number] = false
-                call('DEL', KEYS[number])
-              elseif not isAllowed and keepUs > 0 and (not id or id == waiter[1] or own < since) then
-                values[number] = pack('<ddd', own, waiter[3], now + keepUs + 250000) .. waiter[1]
-                call('SET', KEYS[number], values[number], 'PX', string.format('%d', (keepUs + 250000) / 1000 + 1000))
-              end
-            end
-          end
-        elseif n <= 81 then
-          F[81] = function(state) -- readUnusual
-            local policy, value, position = state.policy, state.value, F[115](state) -- readMetadata
-            if not position then return nil end
-            local offset = position + #policy.rules + 1
-            local after = offset + 8 * policy.width
-            if #value < after - 1 or string.sub(value, position, offset - 1) ~= policy.rules .. '|' then
-              state.s, after = F[104](state, position) -- carryOver
-            else
-              state.s = F[6](policy.width, value, offset) -- readNumbers
-            end
-            if state.s and after <= #value then F[23](state, after) end -- loadLedger
-            return state.s
-          end
-        else
-          F[82] = function(state, delay, isBehindWaiter) -- denyPart
-            if not delay then return F[12](state, 0, 0) end -- append
-            local flags = isBehindWaiter and delay.wait > 0 and 16 or 0
-            return F[12](state, flags, delay.wait, delay.waits, nil, nil, delay.blockedUs) -- append
-          end
-        end
-      elseif n <= 84 then
-        if n <= 83 then
-          F[83] = function(first, last, delays) -- joinUnits
-            local waits, blocks, isCertain = {}, {}, {}
-            local nameAt = function(i)
-              return string.match(F[4](list[i]).key, '({[^}]*})[^}]*$') -- stateOf
-            end
-            for i = first, last, 3 do
-              local name = nameAt(i)
-              delays[i] = delays[i] or { wait = 0 }
-              waits[name] = math.max(waits[name] or 0, delays[i].wait)
-              blocks[name] = math.max(blocks[name] or 0, F[119](F[4](list[i]))) -- blockedFor, stateOf
-            end
-            for i = first, last, 3 do
-              local state, name = F[4](list[i]), nameAt(i) -- stateOf
-              local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < 2 ^ 1024 and delays[i].waits
-              if mayBlock and F[89](state, list[i + 1], delays[i].waits) then isCertain[name] = true end -- recordDenial
-            end
-            for i = first, last, 3 do
-              local state, delay, isShadow = F[4](list[i]), delays[i], list[i + 2] -- stateOf
-              local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-              if wait > 0 and (isShadow or blockUs > 0) then
-                if blockUs > 0 and isCertain[nameAt(i)] then
-                  F[120](state, blockUs) -- block
-                  blockedUs = blockUs
-                end
-                delay.wait, delay.blockedUs = math.max(isShadow and wait or delay.wait, blockedUs), blockedUs
-              end
-            end
-          end
-        else
-          F[84] = function(status, instant, units, ends) -- pushLongStatus
-            F[11](status) -- push
-            F[11](instant) -- push
-            F[11](units or 0) -- push
-            F[11](units and ends - now or 0) -- push
-          end
-        end
-      elseif n <= 85 then
-        F[85] = function(number, first, last, permit, asked, hash) -- repeatAnswer
-          local status, recordEnds, _2, at, from, to, ownAsked, ownHash = F[34](number) -- readRecord
-          if not status then return false end
-          if ownAsked ~= asked then
-            F[11](2) -- push
-            return true
-          end
-          local isOver, position, units, ends = status == 'U', from, nil, 2 ^ 1024
-          for i = first, last, 3 do
-            if position >= to then break end
-            local after, _3, _4, _5, flags = F[31](number, position) -- readPart
-            position = after
-            if permit ~= '' and flags % 8 >= 4 and policyOf[list[i]].hasPermits then
-              local own, its = F[73](F[4](list[i]), 'find', permit) -- onPermit, stateOf
-              if not own then
-                isOver = true
-              elseif its < ends then units, ends = own, its end
-            end
-          end
-          local isAllowed = not isOver and status ~= 'D'
-          if isOver or ownHash ~= hash then
-            F[84](isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends) -- pushLongStatus
-            F[38](nil, first, last, string.sub(asked, 1, 1) ~= '-') -- answerStanding
-            return true
-          end
-          F[84](isAllowed and 7 or 6, at, units, ends) -- pushLongStatus
-          while from < to do
-            local after, _3, _4, _5, _6, numbers = F[31](number, from) -- readPart
-            for offset = numbers, after - 8, 8 do
-              F[11]((unpackNumbers('<d', values[number], offset))) -- push
-            end
-            from = after
-          end
-          return true
-        end
-      else
-        F[86] = function(first, last, permit) -- answerHeld
-          local units, ends = nil, 2 ^ 1024
-          for i = first, last, 3 do
-            local own, its = nil, nil
-            if policyOf[list[i]].hasPermits then own, its = F[73](F[4](list[i]), 'find', permit) end -- onPermit, stateOf
-            if own and its < ends then units, ends = own, its end
-          end
-          if not units then return false end
-          F[84](5, now, units, ends) -- pushLongStatus
-          F[38](nil, first, last) -- answerStanding
-          return true
-        end
-      end
-    elseif n <= 113 then
-      if n <= 99 then
-        if n <= 92 then
-          if n <= 89 then
-            if n <= 87 then
-              F[87] = function(state, name, window, minTotal, amount) -- addToTally
-                local ledger, paddedName = F[24](state), string.sub(name .. '        ', 1, #'        ') -- openLedger
-                local start, kept, total = now - now % window, '', minTotal
-                for position = 1, #ledger.entries, 40 do
-                  local at, earlier, _2, ends, entryName = unpackNumbers('<ddddc8', ledger.entries, position)
-                  if entryName == paddedName then
-                    if at == start and ends == start + window then total = math.max(total, earlier) end
-                  elseif entryName == '        ' or ends > now then kept = kept .. string.sub(ledger.entries, position, position + 40 - 1) end
-                end
-                ledger.entries = kept .. pack('<ddddc8', start, total + amount, 0, start + window, paddedName)
-                ledger.ends = math.max(ledger.ends, start + window)
-                return total + amount
-              end
-            elseif n <= 88 then
-              F[88] = function(state, i, cost) -- recordAtLimit
-                local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
-                if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then return true end
-                local held = 0
-                F[40](state, function(instant, units) -- heldOf
-                  if not kind.period or instant >= s[at] then held = held + units end
-                end)
-                if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then return F[87](state, 'held' .. i - 1, 1000000, 0, 1) > limit.capacity end -- addToTally
-                if limit.kind ~= 'sw' then return true end
-                local spent = math.max(s[at + 1] - held, 0)
-                if spent + cost > limit.capacity then return true end
-                return F[87](state, 'sent' .. i - 1, limit.window, spent, cost) > limit.capacity -- addToTally
-              end
-            else
-              F[89] = function(state, cost, waits) -- recordDenial
-                local isCertain = false
-                for i, limit in ipairs(state.limits) do
-                  if waits[i] and not limit.soft and F[88](state, i, cost) then isCertain = true end -- recordAtLimit
-                end
-                return isCertain
-              end
-            end
-          elseif n <= 90 then
-            F[90] = function(count) -- endOf
-              local limit = count.limit
-              return limit.kind and math.max(F[3](limit.kind).unusedFrom(limit, count.s, 1), now) or now -- kindOf
-            end
-          elseif n <= 91 then
-            F[91] = function(count) -- usedOf
-              local limit, s = count.limit, { unpack(count.s) }
-              if limit.kind == 'sl' then
-                local units, newestAt = unpack(s)
-                return now - newestAt < limit.window and units or 0
-              end
-              if limit.kind == 'cc' or not limit.kind then return 0 end
-              if limit.kind == 'cw' then
-                local _2, units, ends, _3, earlier, earlierEnds = unpack(s)
-                return (now < ends and units - earlier or 0) + (now < earlierEnds and earlier or 0)
-              end
-              F[3](limit.kind).advance(limit, s, 1) -- kindOf
-              return F[3](limit.kind).consumed(limit, s, 1) -- kindOf
-            end
-          else
-            F[92] = function(merged) -- mergedUnits
-              local units, from, ends = unpack(merged)
-              if now >= ends then return 0 end
-              return now <= from and units or math.ceil(units * ((ends - now) / (ends - from)))
-            end
-          end
-        elseif n <= 95 then
-          if n <= 93 then
-            F[93] = function(limit) -- familyOf
-              if limit.kind == 'tb' then return 'bucket' end
-              if limit.kind == 'sw' or limit.kind == 'sl' then return limit.window end
-              return limit.kind == 'cw' and F[3]('cw').impliedId(limit.rule) or limit.rule -- kindOf
-            end
-          elseif n <= 94 then
-            F[94] = function(a, b) -- hasSamePace
-              return F[93](a) == F[93](b) and a.period == b.period and a.units == b.units -- familyOf, familyOf
-            end
-          else
-            F[95] = function(limit) -- unitOf
-              return limit.kind == 'cc' and 'permits' or ''
-            end
-          end
-        elseif n <= 97 then
-          if n <= 96 then
-            F[96] = function(limit) -- hasName
-              return not string.find(limit.id, '/', 1, true)
-            end
-          else
-            F[97] = function(old, limit, uses) -- isSameLimit
-              if old.id == limit.id then return true end
-              if uses.ids[old.id] > 1 or uses.ids[limit.id] > 1 then return false end
-              if F[95](old) ~= F[95](limit) or old.isOwnRule or limit.isOwnRule then return false end -- unitOf, unitOf
-              if F[96](old) and F[96](limit) then return false end -- hasName, hasName
-              if (F[96](old) or F[96](limit)) and F[94](old, limit) then return true end -- hasName, hasName, hasSamePace
-              return uses.units[F[95](limit)] == 2 -- unitOf
-            end
-          end
-        elseif n <= 98 then
-          F[98] = function(active, limits) -- keptCounts
-            local kept, uses = {}, { ids = {}, units = {} }
-            local addUse = function(limit)
-              uses.ids[limit.id] = (uses.ids[limit.id] or 0) + 1
-              uses.units[F[95](limit)] = (uses.units[F[95](limit)] or 0) + 1 -- unitOf, unitOf
-            end
-            for _2, count in ipairs(active) do
-              addUse(count.limit)
-            end
-            for _2, limit in ipairs(limits) do
-              addUse(limit)
-            end
-            for i, limit in ipairs(limits) do
-              for _2, count in ipairs(active) do
-                if F[97](count.limit, limit, uses) then -- isSameLimit
-                  if F[93](count.limit) == F[93](limit) then kept[i] = count end -- familyOf, familyOf
+                local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
+                if not choice then
+                  rulesAt = offset
                   break
                 end
+                F[102](key).choice = choice -- ownMetadata
+                rulesAt = rulesAt2
+              until true
+              if not rulesAt then return false end
+              local statesAt = rulesAt + #policy.rules + 1
+              local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
+              local states, ledgerAt
+              if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
+                states, ledgerAt = F[55](policy, value, statesAt) -- readStates
+              else
+                states, ledgerAt = F[85](key, rulesAt) -- ChangedLimits.carryOver
               end
-            end
-            return kept
-          end
-        else
-          F[99] = function(limit, from) -- copyEntries
-            if from == limit.entries then return end
-            if limit.skip then
-              limit.entries, limit.skip = from or limit.entries, from and 0 or 2 ^ 31
-              return
-            end
-            local list2 = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1) or call('ZRANGE', from, 0, -1, 'WITHSCORES')
-            F[69](limit.entries) -- drop
-            limit.renewed = true
-            if limit.kind == 'sl' then
-              for n2 = 1, #list2, 1000 do
-                call('RPUSH', limit.entries, unpack(list2, n2, math.min(n2 + 999, #list2)))
-              end
-            else
-              for n2 = 1, #list2, 2 do
-                call('ZADD', limit.entries, list2[n2 + 1], list2[n2])
-              end
-            end
-          end
-        end
-      elseif n <= 106 then
-        if n <= 102 then
-          if n <= 100 then
-            F[100] = function(count, limit, s, at) -- continueCount
-              local old = count.limit
-              if old.rule == limit.rule or limit.kind == 'cw' then
-                for n2 = 1, #count.s do
-                  s[at + n2 - 1] = count.s[n2]
-                end
-              end
-              if old.rule == limit.rule then return end
-              if limit.kind == 'tb' then
-                F[63](limit, s, at, F[62](old, count.s)) -- setLevel, levelOf
-              elseif limit.kind == 'sw' then
-                F[59](limit, s, at, F[54](old, count.s)) -- fillWindow, entriesOf
-              elseif limit.kind == 'sl' then
-                F[55](limit, s, at, F[58](count.s)) -- fillLog, newestWindow
-              elseif limit.kind == 'cw' then
-                F[3]('cw').advance(limit, s, at) -- kindOf
-                F[3]('cw').move(limit, s, at) -- kindOf
-              end
-            end
-          elseif n <= 101 then
-            F[101] = function(count, limit) -- overflows
-              return limit.kind == 'tb' and count.limit.rule ~= limit.rule and F[91](count) > limit.capacity -- usedOf
+              if not states then return false end
+              key.states = states
+              if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
+              return true
             end
           else
-            F[102] = function(counts, previous, limit) -- chooseCount
-              if previous and previous.id == limit.countId then
-                previous.isReplaced = true
-                return previous
-              end
-              local candidates, fullest = {}, nil
-              for _2, count in ipairs(counts) do
-                local isOwn = count == previous or count.limit.id == limit.id and F[93](count.limit) == F[93](limit) -- familyOf, familyOf
-                if isOwn and F[90](count) > now then -- endOf
-                  candidates[#candidates + 1] = count
-                  if not fullest or F[91](count) > F[91](fullest) then fullest = count end -- usedOf, usedOf
-                end
-              end
-              for _2, count in ipairs(candidates) do
-                count.isReplaced = count.limit.id == limit.id and not (count == fullest and F[101](count, limit)) -- overflows
-              end
-              return fullest
+            F[57] = function(count) -- Numbers.formatOf
+              return '<' .. string.rep('d', count)
             end
           end
-        elseif n <= 104 then
-          if n <= 103 then
-            F[103] = function(metadata, inactive, merged) -- setInactive
-              local rankOf = function(count)
-                return count.limit.kind == 'cc' and 2 ^ 53 or F[90](count) -- endOf
+        elseif n <= 59 then
+          if n <= 58 then
+            F[58] = function(count) -- Numbers.zeros
+              local numbers = { nil, nil, nil, nil }
+              for index = 1, count do
+                numbers[index] = 0
               end
-              while #inactive > 16 do
-                local first = 1
-                for i = 2, #inactive do
-                  if rankOf(inactive[i]) < rankOf(inactive[first]) then first = i end
-                end
-                local count = table.remove(inactive, first)
-                local from = count.limit.kind == 'tb' and now or F[90](count) -- endOf
-                merged = { math.max(F[92](merged), F[91](count)), math.max(merged[2], from), math.max(merged[3], F[90](count)) } -- mergedUnits, usedOf, endOf
-              end
-              metadata.inactive, metadata.merged, metadata.inactiveUntil = inactive, merged, merged[3]
-              for _2, count in ipairs(inactive) do
-                metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[90](count)) -- endOf
-              end
+              return numbers
             end
           else
-            F[104] = function(state, position) -- carryOver
-              local counts, after = F[116](state.value, position, state.key) -- readCounts
-              if not counts or #counts == 0 then return nil end
-              F[140](state.policy) -- nameLimits
-              local s, kept = {}, F[98](counts, state.limits) -- keptCounts
-              local inactive, merged = F[117](state) -- loadInactive
-              for _2, count in ipairs(inactive) do
-                counts[#counts + 1] = count
-              end
-              for i, limit in ipairs(state.limits) do
-                local kind, at, count = state.policy.kinds[i], #s + 1, F[102](counts, kept[i], limit) -- chooseCount
-                for n2 = 1, kind.width do
-                  s[at + n2 - 1] = 0
-                end
-                if limit.entries then F[99](limit, count and count.limit.entries) end -- copyEntries
-                if count then
-                  F[100](count, limit, s, at) -- continueCount
-                elseif F[92](merged) > 0 and limit.kind ~= 'cc' then -- mergedUnits
-                  kind.advance(limit, s, at)
-                  kind.take(limit, s, at, math.min(F[92](merged), limit.capacity)) -- mergedUnits
+            F[59] = function(key, action, id) -- onActiveLimits
+              local firstUnits, firstEnd = nil, 2 ^ 1024
+              for index = 1, #key.limits do
+                local limit, state = key.limits[index], key.states[index]
+                limit.algorithm.advance(limit, state)
+                if limit.kind == 'concurrency' then
+                  local units, ends = action(limit, state, id)
+                  if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
                 end
               end
-              inactive = {}
-              for _2, count in ipairs(counts) do
-                if not count.isReplaced and F[90](count) > now then inactive[#inactive + 1] = count end -- endOf
+              return firstUnits, firstEnd
+            end
+          end
+        elseif n <= 60 then
+          F[60] = function(count, action, id) -- onInactiveCount
+            if action ~= F[31] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
+            return action(count.limit, count.state, id)
+          end
+        else
+          F[61] = function(key, action, id) -- onAllLimits
+            local isHeld = key.policy.hasPermits and F[59](key, action, id) ~= nil -- onActiveLimits
+            if key.metadata.inactiveUntil <= now then return isHeld end
+            local inactive = F[104](key) -- Metadata.loadInactive
+            for _2, count in ipairs(inactive) do
+              if count.limit.kind == 'concurrency' then
+                local hasSucceeded, units = pcall(F[60], count, action, id) -- onInactiveCount
+                if hasSucceeded and units then isHeld = true end
               end
-              F[103](state.metadata, inactive, merged) -- setInactive
-              return s, after
-            end
-          end
-        elseif n <= 105 then
-          F[105] = function(rules) -- parseLayout
-            local counts = F[116](rules .. '|' .. string.rep('\000', 512), 1, '') -- readCounts
-            local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
-            for i, count in ipairs(counts or {}) do
-              local limit = count.limit
-              layout.limits[i] = limit
-              layout.marks[i] = layout.width + 1 + (limit.kind and F[3](limit.kind).mark or 0) -- kindOf
-              layout.width = layout.width + limit.width
-            end
-            return counts and layout
-          end
-        else
-          F[106] = function(old, mark, limit) -- carryMark
-            if not F[94](old, limit) then return 2 ^ 1024 end -- hasSamePace
-            return limit.kind == 'cw' and old.rule ~= limit.rule and -mark or mark
-          end
-        end
-      elseif n <= 109 then
-        if n <= 107 then
-          F[107] = function(layout, policy, cost, marks, lacking) -- carryReceipt
-            F[140](policy) -- nameLimits
-            local limits = policy.limits
-            local kept, newMarks, newLacking = F[98](layout.counts, limits), {}, {} -- keptCounts
-            for i, limit in ipairs(limits) do
-              local from = kept[i]
-              newMarks[i] = from and F[106](from.limit, marks[from.index], limit) or 0 -- carryMark
-              newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
-            end
-            return newMarks, newLacking
-          end
-        elseif n <= 108 then
-          F[108] = function(state, held, withChoice) -- pushReplyPrefix
-            local chosen = withChoice and state.policy.choice == '' and state.metadata.choice or ''
-            if chosen == '' and held == 0 and F[119](state) == 0 then return end -- blockedFor
-            F[11](string.format('!%.0f %.0f ', F[119](state), held) .. chosen) -- push, blockedFor
-          end
-        else
-          F[109] = function(position, costs) -- checkAny
-            for _2, cost in ipairs(type(costs) == 'table' and costs or { costs == true and 1 or costs }) do
-              local state = (cost > 0 and F[4] or F[39])(position) -- stateOf, peekState
-              local s, ats, levels = state.s, state.policy.ats, state.policy.isWatched and F[75](nil, position) -- addLevels
-              local isTaken = F[10](state, cost) == 0 and cost >= 0 -- peek
-              F[108](state, not isTaken and state.ledger and F[40](state) or 0) -- pushReplyPrefix, heldOf
-              if isTaken then F[18](state, cost) end -- takeFrom
-              for i, limit in ipairs(state.limits) do
-                F[11](2 * (s[ats[i]] - now) + (isTaken and i == 1 and 1 or 0)) -- push
-                for at = ats[i] + 1, limit.part ~= 0 and ats[i] + state.policy.kinds[i].width - 1 or 0 do
-                  F[11](s[at]) -- push
-                end
-              end
-              if levels then F[76](F[75](levels, position)) end -- pushLevels, addLevels
-            end
-          end
-        end
-      elseif n <= 111 then
-        if n <= 110 then
-          F[110] = function(i, _2, takenAt, marks, lacking, undone, deniedUs, hold, number, ttlUs, asked, hash) -- give
-            local status, ends = F[34](undone) -- readRecord
-            if status then F[32](undone, 'U', math.min(ends, now + deniedUs)) end -- changeRecord
-            if number and F[85](number, i, i, '', asked, hash) then return end -- repeatAnswer
-            local state, from = F[4](list[i]), filled + 2 -- stateOf
-            local done = F[72](state, list[i + 1], takenAt < 0 and 2 ^ 1024 or takenAt, marks, lacking, undone) -- giveBack
-            if done and hold then F[25](state, hold[1], takenAt + hold[2], hold[2], -list[i + 1]) end -- changeHold
-            F[38](done and 1 or 0, i, i) -- answerStanding
-            local parts = number and F[19](state.key, state.policy.rules, 0, from) -- partText
-            if number then F[20](number, done and 'A' or 'D', ttlUs, asked, hash, parts) end -- writeRecord
-          end
-        else
-          F[111] = function(i, _2, us) -- blockKey
-            F[120](F[4](list[i]), us) -- block, stateOf
-            F[38](1, i, i) -- answerStanding
-          end
-        end
-      elseif n <= 112 then
-        F[112] = function(i) -- peekKey
-          F[38](0, i, i, true) -- answerStanding
-        end
-      else
-        F[113] = function(i) -- readUsage
-          F[108](F[39](list[i]), 0, true) -- pushReplyPrefix, peekState
-          F[38](1, i, i) -- answerStanding
-          F[11](0) -- push
-          local count = filled
-          F[40](F[39](list[i]), function(at, held) -- heldOf, peekState
-            F[11](at) -- push
-            F[11](held) -- push
-          end)
-          reply[count] = (filled - count) / 2
-          local _2, waits = F[10](F[39](list[i]), 1) -- peek, peekState
-          for n2 = 1, #policyOf[list[i]].limits do
-            F[11](waits and waits[n2] ~= 2 ^ 1024 and waits[n2] or 0) -- push
-          end
-        end
-      end
-    elseif n <= 127 then
-      if n <= 120 then
-        if n <= 116 then
-          if n <= 114 then
-            F[114] = function(state) -- ownMetadata
-              if state.metadata.isShared then state.metadata = { choice = state.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, text = '' } end
-              return state.metadata
-            end
-          elseif n <= 115 then
-            F[115] = function(state) -- readMetadata
-              local value, position = state.value, 1
-              if string.sub(value, 1, 1) == '!' then
-                local head = #value > 33 and F[6](4, value, 2) -- readNumbers
-                if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
-                local metadata = F[114](state) -- ownMetadata
-                position = 34 + head[4]
-                if head[1] > now then metadata.blockedUntil, metadata.blockUs = math.min(head[1], now + head[2]), head[2] end
-                if head[3] > now then metadata.inactiveUntil, metadata.text = head[3], string.sub(value, 34, position - 1) end
-              end
-              local choice, after = string.match(value, '^([^@|]+)@()', position)
-              if choice then F[114](state).choice = choice end -- ownMetadata
-              return after or position
-            end
-          else
-            F[116] = function(text, position, key) -- readCounts
-              local ids, at = string.match(text, '^([%w,;/_+.=~-]*)|()', position)
-              if not ids then return nil end
-              local counts = {}
-              for id in string.gmatch(ids, '[^;]+') do
-                local limit, i = F[139](id), #counts + 1 -- parseLimit
-                local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and F[6](limit.width, text, at) -- readNumbers
-                if not s then return nil end
-                at = at + 8 * limit.width
-                counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-                if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
-              end
-              return counts, at
-            end
-          end
-        elseif n <= 118 then
-          if n <= 117 then
-            F[117] = function(state) -- loadInactive
-              local metadata = F[114](state) -- ownMetadata
-              if not metadata.inactive then
-                metadata.merged = #metadata.text > 24 and F[6](3, metadata.text, 1) or { 0, 0, 0 } -- readNumbers
-                metadata.inactive = F[116](metadata.text, 25, state.key) or {} -- readCounts
-              end
-              return metadata.inactive, metadata.merged
-            end
-          else
-            F[118] = function(state) -- buildHead
-              local metadata, policy = state.metadata, state.policy
-              local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
-              if ends == 0 and metadata.choice == policy.choice then return policy.header, 0 end
-              local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
-              if metadata.inactive and metadata.inactiveUntil > 0 then
-                local ids, numbers = {}, ''
-                for i, count in ipairs(metadata.inactive) do
-                  ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
-                end
-                text = pack('<ddd', unpack(metadata.merged)) .. table.concat(ids, ';') .. '|' .. numbers
-              end
-              if ends > 0 then head = '!' .. pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text) .. text .. head end
-              return head, ends
-            end
-          end
-        elseif n <= 119 then
-          F[119] = function(state) -- blockedFor
-            local left = state.metadata.blockedUntil - now
-            return left > 0 and left or 0
-          end
-        else
-          F[120] = function(state, us) -- block
-            local metadata = F[114](state) -- ownMetadata
-            if not us then
-              metadata.blockedUntil, metadata.blockUs = 0, 0
-            elseif now + us > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + us, us end
-          end
-        end
-      elseif n <= 123 then
-        if n <= 121 then
-          F[121] = function(state) -- choose
-            if state.metadata.isShared then
-              state.metadata = state.policy.metadata
-            else
-              state.metadata.choice = state.policy.choice
-            end
-          end
-        elseif n <= 122 then
-          F[122] = function(refunds, instant) -- positionOf
-            local total = refunds.passed
-            for i = 2, #refunds.list, 2 do
-              total = total + refunds.list[i]
-            end
-            return instant + total
-          end
-        else
-          F[123] = function(refunds, instant) -- positionTaken
-            local position, last = F[122](refunds, instant), refunds.list[#refunds.list - 1] -- positionOf
-            if last and last > position then refunds.passed, refunds.list = F[122](refunds, 0), {} end -- positionOf
-            return position
-          end
-        end
-      elseif n <= 125 then
-        if n <= 124 then
-          F[124] = function(refunds, position) -- instantOf
-            local instant, list2 = position - refunds.passed, refunds.list
-            for i = 1, #list2, 2 do
-              if list2[i] > position then break end
-              instant = instant - list2[i + 1]
-            end
-            return instant
-          end
-        else
-          F[125] = function(list2, index) -- removeRefund
-            table.remove(list2, index)
-            return table.remove(list2, index)
-          end
-        end
-      elseif n <= 126 then
-        F[126] = function(refunds, position, size) -- addRefund
-          local list2, index = refunds.list, 1
-          while list2[index] and list2[index] <= position do
-            index = index + 2
-          end
-          table.insert(list2, index, position)
-          table.insert(list2, index + 1, size)
-          while list2[1] and list2[1] - refunds.passed - list2[2] <= now do
-            refunds.passed = refunds.passed + F[125](list2, 1) -- removeRefund
-          end
-          if #list2 <= 128 then return end
-          local nearest = 3
-          for i = 5, #list2, 2 do
-            if list2[i] - list2[i - 2] < list2[nearest] - list2[nearest - 2] then nearest = i end
-          end
-          list2[nearest - 1] = list2[nearest - 1] + F[125](list2, nearest) -- removeRefund
-        end
-      else
-        F[127] = function(policy) -- idOf
-          policy.id = policy.id or string.sub(redis.sha1hex(policy.rules), 1, 8)
-          return policy.id
-        end
-      end
-    elseif n <= 134 then
-      if n <= 130 then
-        if n <= 128 then
-          F[128] = function(state, value) -- readRefunds
-            local width = (#value - 8) / 8
-            local numbers, all, n2, maxPassed = width > 0 and F[6](width, value, 9) or {}, {}, 1, 0 -- readNumbers
-            while numbers[n2 + 1] and numbers[n2 + 1] % 1 == 0 and n2 + 1 + 2 * numbers[n2 + 1] <= width do
-              local last = n2 + 1 + 2 * numbers[n2 + 1]
-              local refunds = { passed = numbers[n2], list = { unpack(numbers, n2 + 2, last) } }
-              all[#all + 1], n2, maxPassed = refunds, last + 1, math.max(maxPassed, F[122](refunds, 0)) -- positionOf
-            end
-            if #all == #state.limits and string.sub(value, 1, 8) == F[127](state.policy) then return all end -- idOf
-            all = {}
-            for i = 1, #state.limits do
-              all[i] = { passed = maxPassed, list = {} }
-            end
-            return all
-          end
-        elseif n <= 129 then
-          F[129] = function(all, policy) -- refundsText
-            local text, isAny = '', false
-            for i = 1, #all do
-              local passed, list2 = all[i].passed, all[i].list
-              isAny = isAny or passed > 0 or #list2 > 0
-              text = text .. pack('<dd' .. string.rep('d', #list2), passed, #list2 / 2, unpack(list2))
-            end
-            return isAny and F[127](policy) .. text or '' -- idOf
-          end
-        else
-          F[130] = function(state, action, permit) -- onAnyPermit
-            local isHeld = state.policy.hasPermits and F[73](state, action, permit) ~= nil -- onPermit
-            for _2, count in ipairs(state.metadata.inactiveUntil > now and F[117](state) or {}) do -- loadInactive
-              local isDone, units = pcall(function()
-                if count.limit.kind ~= 'cc' then return nil end
-                if action ~= 'find' then F[3]('cc').advance(count.limit, count.s, 1) end -- kindOf
-                return F[3]('cc')[action](count.limit, count.s, 1, permit) -- kindOf
-              end)
-              if isDone and units then isHeld = true end
             end
             return isHeld
           end
         end
-      elseif n <= 132 then
-        if n <= 131 then
-          F[131] = function(state) -- isCurrent
-            if state.metadata ~= state.policy.metadata then return false end
-            local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-            for i = 1, #limits do
-              local limit, at = limits[i], ats[i]
-              if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
+      elseif n <= 69 then
+        if n <= 65 then
+          if n <= 63 then
+            if n <= 62 then
+              F[62] = function(key) -- isUpToDate
+                if key.metadata ~= key.policy.metadata then return false end
+                local limits = key.policy.limits
+                for index = 1, #limits do
+                  local kind, state = limits[index].kind, key.states[index]
+                  if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
+                end
+                return true
+              end
+            else
+              F[63] = function(key, id) -- Permits.find
+                local units, ends = F[59](key, F[31], id) -- onActiveLimits, Concurrency.find
+                return units and { units = units, ends = ends }
+              end
             end
-            return true
+          elseif n <= 64 then
+            F[64] = function(position, id) -- Permits.extend
+              if not F[61](F[21](position), F[31], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
+              return F[59](F[2](position), F[33], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
+            end
+          else
+            F[65] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              if not position then return nil end
+              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            end
+          end
+        elseif n <= 67 then
+          if n <= 66 then
+            F[66] = function(record) -- Records.isRefund
+              return string.sub(record.request, 1, 1) == '-'
+            end
+          else
+            F[67] = function(position, value, ttlUs) -- storeRecord
+              values[position] = value
+              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+            end
+          end
+        elseif n <= 68 then
+          F[68] = function(position, status, ends) -- Records.setStatusAndEnd
+            local rest = string.sub(values[position], 10)
+            F[67](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
           end
         else
-          F[132] = function(first, last, permit, hasOnlyPermits) -- extend
-            local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
-            for i = first, last, 3 do
-              held[i] = F[130](F[39](list[i]), 'find', permit) and F[73](F[4](list[i]), 'extend', permit) or nil -- onAnyPermit, peekState, onPermit, stateOf
-              if not held[i] and list[i + 1] > 0 then isWhole = false end
+          F[69] = function(parts) -- indexByKeyName
+            local byName = {}
+            for _2, part in ipairs(parts) do
+              byName[KEYS[part.position]] = part
             end
-            local extendPart = function(i, _2, _3, ttlUs, _4, _5, flags)
-              if policyOf[list[i]].hasBucket then F[21](F[4](list[i]), ttlUs) end -- keepRefunds, stateOf
-              if flags % 8 >= 4 and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
-            end
-            for i = first, last, 3 do
-              local status, ttlUs = F[28](list[i + 2], first, last, extendPart, true) -- eachReserved
-              if status then isFound = true end
-              if status == 'S' then
-                isLost = true
-              elseif status then F[32](list[i + 2], 'A', now + ttlUs) end -- changeRecord
-            end
-            local done = not isLost and (isFound or isWhole and next(held))
-            F[38](done and 1 or 0, first, last) -- answerStanding
+            return byName
           end
         end
-      elseif n <= 133 then
-        F[133] = function(limit, s, at, previous) -- clearLimit
-          local kind = F[3](limit.kind) -- kindOf
-          if limit.keepsPrevious and not previous then
-            kind.clear(s, at)
-            local ends = kind.unusedFrom(limit, s, at)
-            if ends > now then return ends end
+      elseif n <= 73 then
+        if n <= 71 then
+          if n <= 70 then
+            F[70] = function(parts, permitId) -- Reservations.settle
+              local isDone = false
+              for index = 1, #parts do
+                local position = parts[index].recordPosition
+                if position then
+                  local isFound
+                  repeat
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                    repeat
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                    until true
+                    local recordedParts
+                    repeat
+                      if not record or record_status == 'U' then
+                        recordedParts = false
+                        break
+                      end
+                      local parts2, offset = { nil }, record_partsAt
+                      while offset <= #record_value do
+                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                        local answerAt = afterFlags - 8
+                        offset = answerAt + 8 * count
+                        local answer = string.sub(record_value, answerAt, offset - 1)
+                        parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                      end
+                      local hasTaken, byName = false, nil
+                      for index2 = 1, #parts2 do
+                        local recorded, part = parts2[index2], parts[index2]
+                        if byName or not part or KEYS[part.position] ~= recorded.keyName then
+                          byName = byName or F[69](parts) -- indexByKeyName
+                          part = byName[recorded.keyName]
+                        end
+                        if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part, true end
+                      end
+                      recordedParts = hasTaken and parts2
+                    until true
+                    if not recordedParts then
+                      isFound = false
+                      break
+                    end
+                    if record_status == 'A' then
+                      for index2 = 1, #recordedParts do
+                        local recorded = recordedParts[index2]
+                        if recorded.part then
+                          repeat
+                            if not (recorded.flags % 16 >= 8) then break end
+                            local key = F[2](recorded.part.position) -- Keys.forChange
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                            local periodStart = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
+                            do
+                              local addedUnits = -recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                          until true
+                          repeat
+                            local estimate, trueCost = recorded.cost, recorded.part.cost
+                            if not trueCost or trueCost == estimate then break end
+                            local key = F[2](recorded.part.position) -- Keys.forChange
+                            if trueCost > estimate then
+                              F[54](key, trueCost - estimate) -- KeyState.charge
+                              break
+                            end
+                            local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                            repeat
+                              local policy = key.policy
+                              local marks, lacking
+                              repeat
+                                if recorded.rules ~= policy.rules then
+                                  marks, lacking = F[112](recorded, policy) -- carryReceipt
+                                  break
+                                end
+                                local marks2, lacking2
+                                repeat
+                                  local limits = policy.limits
+                                  local width = policy.width
+                                  local answer, marks3 = recorded.answer, { nil }
+                                  if recorded.flags % 4 >= 2 then
+                                    local lacking3 = {}
+                                    for index3 = 1, #limits do
+                                      local units, mark = unpackNumbers('<dd', answer, 1 + 8 * (width + 3 * index3 + 1))
+                                      marks3[index3], lacking3[index3] = mark, recorded.cost - units
+                                    end
+                                    marks2, lacking2 = marks3, lacking3
+                                    break
+                                  end
+                                  local countBefore = 1
+                                  for index3 = 1, #limits do
+                                    local algorithm = limits[index3].algorithm
+                                    marks3[index3] = unpackNumbers('<d', answer, 1 + 8 * (countBefore + algorithm.mark - 1))
+                                    countBefore = countBefore + algorithm.width
+                                  end
+                                  marks2, lacking2 = marks3, nil
+                                until true
+                                marks, lacking = marks2, lacking2
+                              until true
+                              if not marks then
+                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                                break
+                              end
+                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                            until true
+                            if receipt then
+                              repeat
+                                local units = estimate - trueCost
+                                local ledger = key.ledger and F[16](key) -- Ledger.open
+                                if ledger and receipt_takenAt <= ledger.resetAt then break end
+                                for index3 = 1, #key.limits do
+                                  local limit, state = key.limits[index3], key.states[index3]
+                                  local given = receipt_lacking and units - receipt_lacking[index3] or units
+                                  local mark = receipt_marks and receipt_marks[index3]
+                                  limit.algorithm.advance(limit, state)
+                                  if given > 0 and ledger and limit.isTokenBucket then
+                                    do
+                                      local limit2, state2 = key.limits[index3], key.states[index3]
+                                      local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                      local fullAt = state2[1] > now and state2[1] or now
+                                      local lastMark, returnsAt = fullAt, mark or receipt_takenAt
+                                      if refunds then
+                                        lastMark = F[115](refunds, fullAt) -- Refunds.positionOf
+                                        returnsAt = mark and F[116](refunds, mark) or receipt_takenAt -- Refunds.instantOf
+                                      end
+                                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                      local wereTakenLast = mark == lastMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)
+                                      if givenUs > 0 and not wereTakenLast then
+                                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
+                                        local position2 = mark ~= 2 ^ 1024 and mark or lastMark - givenUs
+                                        do
+                                          local refunds2 = key.ledger.refunds[index3]
+                                          local positions, sizes = refunds2.positions, refunds2.sizes
+                                          local index4 = 1
+                                          while positions[index4] and positions[index4] <= position2 do
+                                            index4 = index4 + 1
+                                          end
+                                          table.insert(positions, index4, position2)
+                                          table.insert(sizes, index4, givenUs)
+                                          while positions[1] and positions[1] - refunds2.passed - sizes[1] <= now do
+                                            refunds2.passed = refunds2.passed + sizes[1]
+                                            table.remove(positions, 1)
+                                            table.remove(sizes, 1)
+                                          end
+                                          if #positions > 64 then
+                                            do
+                                              local nearest = 2
+                                              for index5 = 3, #positions do
+                                                if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                              end
+                                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                              table.remove(positions, nearest)
+                                              table.remove(sizes, nearest)
+                                            end
+                                          end
+                                        end
+                                      end
+                                    end
+                                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                                end
+                              until true
+                            end
+                          until true
+                        end
+                      end
+                      values[position] = 'S' .. string.sub(values[position], 2)
+                      call('SETRANGE', KEYS[position], '0', 'S')
+                    end
+                    isFound = true
+                  until true
+                  isDone = isDone or isFound
+                end
+              end
+              for index = 1, #parts do
+                local isReleased
+                repeat
+                  local position = parts[index].position
+                  local key = F[21](position) -- Keys.forPeek
+                  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+                  if not canHoldPermits then
+                    isReleased = false
+                    break
+                  end
+                  if key.policy.hasPermits and F[62](key) then -- isUpToDate
+                    local isReleased2 = F[59](key, F[32], permitId) ~= nil -- onActiveLimits, Concurrency.release
+                    if isReleased2 then
+                      do
+                        local limits = key.limits
+                        for index2 = 1, #limits do
+                          if limits[index2].entries then limits[index2].skip = false end
+                        end
+                      end
+                      changed[position] = key
+                    end
+                    isReleased = isReleased2
+                    break
+                  end
+                  if not F[61](key, F[31], permitId) then -- onAllLimits, Concurrency.find
+                    isReleased = false
+                    break
+                  end
+                  isReleased = F[61](F[2](position), F[32], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
+                until true
+                isDone = isDone or isReleased
+              end
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
+            end
+          else
+            F[71] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
+              local holdsPermit, hasAnyPermit, lacksPermit = {}, false, false
+              for _2, part in ipairs(parts) do
+                holdsPermit[part] = F[64](part.position, permitId) -- Permits.extend
+                if holdsPermit[part] then
+                  hasAnyPermit = true
+                elseif part.cost > 0 then lacksPermit = true end
+              end
+              local hasRecord, isAnyLost = false, false
+              for _2, part in ipairs(parts) do
+                if part.recordPosition then
+                  local isFound, isLost
+                  repeat
+                    local position = part.recordPosition
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                    repeat
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                    until true
+                    local recordedParts
+                    repeat
+                      if not record or record_status == 'U' then
+                        recordedParts = false
+                        break
+                      end
+                      local parts2, offset = { nil }, record_partsAt
+                      while offset <= #record_value do
+                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                        local answerAt = afterFlags - 8
+                        offset = answerAt + 8 * count
+                        local answer = string.sub(record_value, answerAt, offset - 1)
+                        parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                      end
+                      local hasTaken, byName = false, nil
+                      for index = 1, #parts2 do
+                        local recorded, part2 = parts2[index], parts[index]
+                        if byName or not part2 or KEYS[part2.position] ~= recorded.keyName then
+                          byName = byName or F[69](parts) -- indexByKeyName
+                          part2 = byName[recorded.keyName]
+                        end
+                        if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part2, true end
+                      end
+                      recordedParts = hasTaken and parts2
+                    until true
+                    if not recordedParts then
+                      isFound, isLost = false, false
+                      break
+                    end
+                    if record_status == 'S' then
+                      isFound, isLost = true, true
+                      break
+                    end
+                    local isLost2 = false
+                    for _3, recorded in ipairs(recordedParts) do
+                      if recorded.part and record_status == 'A' then
+                        do
+                          local position2 = recorded.part.position
+                          local periodStart
+                          repeat
+                            if not (recorded.flags % 16 >= 8) then
+                              periodStart = nil
+                              break
+                            end
+                            local key = F[2](recorded.part.position) -- Keys.forChange
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                              periodStart = nil
+                              break
+                            end
+                            local periodStart2 = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
+                            do
+                              local addedUnits = -recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart3, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                            periodStart = periodStart2
+                          until true
+                          if periodStart then
+                            local hold_ends = now + record_ttlUs
+                            do
+                              local key = F[2](position2) -- Keys.forChange
+                              local addedUnits = recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart2, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                            end
+                          end
+                          if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                        end
+                        isLost2 = isLost2 or recorded.flags % 8 >= 4 and byKey[recorded.part.position].hasPermits and not holdsPermit[recorded.part]
+                      end
+                    end
+                    F[68](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    isFound, isLost = true, isLost2
+                  until true
+                  hasRecord, isAnyLost = hasRecord or isFound, isAnyLost or isLost
+                end
+              end
+              local hasAllPermits = hasOnlyPermits and hasAnyPermit and not lacksPermit
+              local isDone = not isAnyLost and (hasRecord or hasAllPermits)
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
+            end
           end
-          for n2 = at, at + kind.width - 1 do
-            s[n2] = 0
+        elseif n <= 72 then
+          F[72] = function(waiter, index, delay) -- yieldToOlder
+            local yieldUs
+            repeat
+              local oldest = F[109](waiter.places[index]) -- readOldest
+              if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
+                yieldUs = 0
+                break
+              end
+              local untilNextTryUs = oldest.ends - 250000 - now
+              yieldUs = math.min(math.max(untilNextTryUs, 5000), 100000)
+            until true
+            if yieldUs == 0 then return delay end
+            return { waitUs = yieldUs, waits = delay and delay.waits }
+          end
+        else
+          F[73] = function(parts, delays) -- longestWait
+            local longestUs = 0
+            for index, part in ipairs(parts) do
+              if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
+            end
+            return longestUs
+          end
+        end
+      elseif n <= 75 then
+        if n <= 74 then
+          F[74] = function(parts) -- Answers.pushPeeks
+            for index = 1, #parts do
+              local key = F[21](parts[index].position) -- Keys.forPeek
+              F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
+            end
+          end
+        else
+          F[75] = function(key, heldUnits, choice) -- Answers.pushPrefix
+            local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+            if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+              do
+                local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                length = length + 1
+                items[length] = item
+              end
+            end
+          end
+        end
+      elseif n <= 76 then
+        F[76] = function(status, instant, permit) -- pushRetryStatus
+          length = length + 1
+          items[length] = status
+          length = length + 1
+          items[length] = instant
+          do
+            local item = permit and permit.units or 0
+            length = length + 1
+            items[length] = item
+          end
+          do
+            local item = permit and permit.ends - now or 0
+            length = length + 1
+            items[length] = item
+          end
+        end
+      else
+        F[77] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          local first, isLost = nil, false
+          for index = 1, math.min(#parts, #recordedParts) do
+            local position = parts[index].position
+            local hadPermit = recordedParts[index].flags % 8 >= 4
+            if hadPermit and byKey[position].hasPermits then
+              local permit = F[63](F[2](position), permitId) -- Permits.find, Keys.forChange
+              first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
+            end
+          end
+          return first, isLost
+        end
+      end
+    elseif n <= 108 then
+      if n <= 92 then
+        if n <= 84 then
+          if n <= 80 then
+            if n <= 78 then
+              F[78] = function(parts, wanted, permitId) -- Answers.repeatRecorded
+                local record
+                repeat
+                  local position = wanted.position
+                  local value = values[position]
+                  if not value then
+                    record = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record = nil
+                    break
+                  end
+                  if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                    record = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                until true
+                if not record then return false end
+                if record.request ~= wanted.request then
+                  length = length + 1
+                  items[length] = 2
+                  return true
+                end
+                local parts2, value, offset = { nil }, record.value, record.partsAt
+                while offset <= #value do
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                  local answerAt = afterFlags - 8
+                  offset = answerAt + 8 * count
+                  local answer = string.sub(value, answerAt, offset - 1)
+                  parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                end
+                local permit, isPermitLost = nil, false
+                if permitId then permit, isPermitLost = F[77](parts, parts2, permitId) end -- findRecordedPermit
+                local isRevoked = record.status == 'U' or isPermitLost
+                local isAllowed = not isRevoked and record.status ~= 'D'
+                if not isRevoked and record.hash == wanted.hash then
+                  F[76](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  for _2, part in ipairs(parts2) do
+                    for offset2 = 1, #part.answer, 8 do
+                      local number = unpackNumbers('<d', part.answer, offset2)
+                      length = length + 1
+                      items[length] = number
+                    end
+                  end
+                  return true
+                end
+                if isAllowed then
+                  F[76](4, record.answeredAt, permit) -- pushRetryStatus
+                else
+                  F[76](3, record.ends) -- pushRetryStatus
+                end
+                if F[66](record) then -- Records.isRefund
+                  F[20](parts) -- Answers.pushStates
+                else
+                  F[74](parts) -- Answers.pushPeeks
+                end
+                return true
+              end
+            elseif n <= 79 then
+              F[79] = function(parts, permitId) -- Answers.repeatHeld
+                local first = nil
+                for _2, part in ipairs(parts) do
+                  if byKey[part.position].hasPermits then
+                    local permit = F[63](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    first = permit and (not first or permit.ends < first.ends) and permit or first
+                  end
+                end
+                if not first then return false end
+                F[76](5, now, first) -- pushRetryStatus
+                F[20](parts) -- Answers.pushStates
+                return true
+              end
+            else
+              F[80] = function(key, step) -- addToTally
+                local ledger = F[16](key) -- Ledger.open
+                local ownName = string.format('%-8s', step.name)
+                local ownStart = now - now % step.windowUs
+                local ownEnd = ownStart + step.windowUs
+                local ownTotal, kept = step.minTotal, ''
+                for offset = 1, #ledger.entries, 40 do
+                  local start, total, _2, ends, name = unpackNumbers('<ddddc8', ledger.entries, offset)
+                  if name == ownName then
+                    if start == ownStart and ends == ownEnd then ownTotal = math.max(ownTotal, total) end
+                  elseif name == '        ' or ends > now then kept = kept .. string.sub(ledger.entries, offset, offset + 40 - 1) end
+                end
+                ownTotal = ownTotal + step.amount
+                ledger.entries = kept .. pack('<ddddc8', ownStart, ownTotal, 0, ownEnd, ownName)
+                ledger.ends = math.max(ledger.ends, ownEnd)
+                return ownTotal
+              end
+            end
+          elseif n <= 82 then
+            if n <= 81 then
+              F[81] = function(count) -- isInUse
+                return F[91](count) > now -- Counts.endOf
+              end
+            else
+              F[82] = function(count, limit) -- overflows
+                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[92](count) > limit.capacity -- Counts.usedOf
+              end
+            end
+          elseif n <= 83 then
+            F[83] = function(count, limit) -- continueCount
+              local oldLimit, oldState = count.limit, count.state
+              if oldLimit.rule == limit.rule then
+                return { unpack(oldState) }
+              elseif limit.kind == 'calendar-window' then return F[24](limit, oldState) end -- CalendarWindow.move
+              local state = F[58](limit.algorithm.width) -- Numbers.zeros
+              if limit.kind == 'bucket' then
+                do
+                  local level = ((oldState[1] - now) * oldLimit.units + oldState[2] % oldLimit.units) / oldLimit.periodUs
+                  local ceiling = math.floor(oldState[2] / oldLimit.units)
+                  local level2 = math.min(level, ceiling)
+                  local count2 = math.min(math.ceil(level2), limit.capacity)
+                  F[18](limit, state, count2) -- takeFromBucket
+                  local refilled = math.max(count2 - level2, 0)
+                  state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.units + 0.5)
+                end
+              elseif limit.kind == 'sliding-window' then
+                do
+                  local entries
+                  repeat
+                    local entries2 = {}
+                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                      local instant, units = unpackNumbers('<dd', entry)
+                      entries2[index] = { instant = instant, units = units }
+                    end
+                    if #entries2 == 0 then
+                      entries = { { instant = oldState[2], units = oldState[1] } }
+                      break
+                    end
+                    entries = entries2
+                  until true
+                  state[1] = now - now % limit.windowUs
+                  for _2, entry in ipairs(entries) do
+                    if entry.instant >= state[1] then
+                      state[2] = state[2] + entry.units
+                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
+                  end
+                end
+              elseif limit.kind == 'sliding-log' then
+                do
+                  local instant, units = oldState[1], oldState[2]
+                  if units > 0 and not (now - instant >= limit.windowUs) then F[39](limit, state, units, instant) end -- addEntry
+                end
+              end
+              return state
+            end
+          else
+            F[84] = function(limit, merged) -- startCount
+              local state, units = F[58](limit.algorithm.width), F[93](merged) -- Numbers.zeros, Counts.mergedUnits
+              if units > 0 and limit.kind ~= 'concurrency' then
+                limit.algorithm.advance(limit, state)
+                limit.algorithm.take(limit, state, math.min(units, limit.capacity))
+              end
+              return state
+            end
+          end
+        elseif n <= 88 then
+          if n <= 86 then
+            if n <= 85 then
+              F[85] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[89](key.value, rulesAt, key.name) -- Counts.decode
+                if not counts or #counts == 0 then return nil end
+                F[130](key.policy) -- Rules.nameLimits
+                local kept = F[138](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[104](key) -- Metadata.loadInactive
+                for _2, count in ipairs(oldInactive) do
+                  counts[#counts + 1] = count
+                end
+                local states = {}
+                for index, limit in ipairs(key.limits) do
+                  local count
+                  repeat
+                    local kept2 = kept[index]
+                    if kept2 and kept2.limit.countId == limit.countId then
+                      kept2.isReplaced = true
+                      count = kept2
+                      break
+                    end
+                    local candidates, fullest = {}, nil
+                    for _2, count2 in ipairs(counts) do
+                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[132](count2.limit, limit) -- SameLimit.hasSameFamily
+                      if isOwn and F[81](count2) then -- isInUse
+                        candidates[#candidates + 1] = count2
+                        if not fullest or F[92](count2) > F[92](fullest) then fullest = count2 end -- Counts.usedOf, Counts.usedOf
+                      end
+                    end
+                    for _2, count2 in ipairs(candidates) do
+                      local losesUnits = count2 == fullest and F[82](count2, limit) -- overflows
+                      count2.isReplaced = count2.limit.id == limit.id and not losesUnits
+                    end
+                    count = fullest
+                  until true
+                  if limit.entries then
+                    repeat
+                      local source = count and count.limit.entries
+                      if source == limit.entries then break end
+                      if limit.skip then
+                        limit.entries = source or limit.entries
+                        limit.skip = source and 0 or 2 ^ 31
+                        break
+                      end
+                      if not source then
+                        F[50](limit.entries) -- Entries.delete
+                      elseif limit.kind == 'sliding-log' then
+                        do
+                          local name = limit.entries
+                          local log = call('LRANGE', source, 0, -1)
+                          F[50](name) -- Entries.delete
+                          for first = 1, #log, 1000 do
+                            call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
+                          end
+                        end
+                      else
+                        do
+                          local name = limit.entries
+                          local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
+                          F[50](name) -- Entries.delete
+                          for index2 = 1, #membersAndScores, 2 do
+                            local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
+                            call('ZADD', name, score, member)
+                          end
+                        end
+                      end
+                      limit.mayLackExpiry = true
+                    until true
+                  end
+                  states[index] = count and F[83](count, limit) or F[84](limit, merged) -- continueCount, startCount
+                end
+                local inactive = {}
+                for _2, count in ipairs(counts) do
+                  if not count.isReplaced and F[81](count) then inactive[#inactive + 1] = count end -- isInUse
+                end
+                do
+                  local metadata = key.metadata
+                  while #inactive > 16 do
+                    local first = 1
+                    for index = 2, #inactive do
+                      if F[95](inactive[index]) < F[95](inactive[first]) then first = index end -- mergeRankOf, mergeRankOf
+                    end
+                    local count = table.remove(inactive, first)
+                    metadata.merged = F[94](metadata.merged, count) -- mergeCount
+                  end
+                  metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
+                  for _2, count in ipairs(inactive) do
+                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[91](count)) -- Counts.endOf
+                  end
+                end
+                return states, ledgerAt
+              end
+            else
+              F[86] = function(position, cost) -- checkOnce
+                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+                local parts = key.policy.hasThresholds and { { position = position } }
+                local levelsBefore = parts and F[99](parts) -- Levels.ofParts
+                local delay = F[5](key, cost) -- KeyState.peek
+                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+                local heldUnits = not isTaken and key.ledger and F[52](key) or 0 -- Holds.heldUnits
+                F[75](key, heldUnits, '') -- Answers.pushPrefix
+                if isTaken then F[10](key, cost) end -- KeyState.take
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  local takenBit = isTaken and index == 1 and 1 or 0
+                  do
+                    local item = 2 * (state[1] - now) + takenBit
+                    length = length + 1
+                    items[length] = item
+                  end
+                  if not (limit.partUs == 0) then
+                    for number = 2, #state do
+                      do
+                        local item = state[number]
+                        length = length + 1
+                        items[length] = item
+                      end
+                    end
+                  end
+                end
+                if levelsBefore then F[100](levelsBefore, F[99](parts)) end -- Levels.push, Levels.ofParts
+              end
+            end
+          elseif n <= 87 then
+            F[87] = function(parts, blockUs) -- blockKey
+              local key = F[2](parts[1].position) -- Keys.forChange
+              if blockUs then
+                F[106](key, blockUs) -- Metadata.block
+              else
+                do
+                  local metadata = F[102](key) -- ownMetadata
+                  metadata.blockedUntil, metadata.blockUs = 0, 0
+                end
+              end
+              length = length + 1
+              items[length] = 1
+              F[20](parts) -- Answers.pushStates
+            end
+          else
+            F[88] = function(parts) -- peekKeys
+              length = length + 1
+              items[length] = 0
+              F[74](parts) -- Answers.pushPeeks
+            end
+          end
+        elseif n <= 90 then
+          if n <= 89 then
+            F[89] = function(text, offset, keyName) -- Counts.decode
+              local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
+              if not rules then return nil end
+              local counts = {}
+              for limitText in string.gmatch(rules, '[^;]+') do
+                local rule = string.match(limitText, '[^=~]*$')
+                local limit = F[128](rule) or F[129](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[126](limit, limitText) end -- nameLimit
+                if not limit or #counts == 64 then return nil end
+                local width = limit.algorithm.width
+                local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
+                if not state then return nil end
+                stateAt = stateAt + 8 * width
+                if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries = keyName .. ':' .. limit.countId end
+                counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
+              end
+              return counts, stateAt
+            end
+          else
+            F[90] = function(counts) -- Counts.encode
+              local texts, states = {}, ''
+              for index, count in ipairs(counts) do
+                texts[index] = count.limit.text
+                states = states .. pack(F[57](#count.state), unpack(count.state)) -- Numbers.formatOf
+              end
+              return table.concat(texts, ';') .. '|' .. states
+            end
+          end
+        elseif n <= 91 then
+          F[91] = function(count) -- Counts.endOf
+            local limit = count.limit
+            if not limit.kind then return now end
+            return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+          end
+        else
+          F[92] = function(count) -- Counts.usedOf
+            local limit = count.limit
+            if not limit.kind or limit.kind == 'concurrency' then
+              return 0
+            elseif limit.kind == 'sliding-log' then
+              return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+            elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+            local copy = { unpack(count.state) }
+            limit.algorithm.advance(limit, copy)
+            return limit.algorithm.consumed(limit, copy)
+          end
+        end
+      elseif n <= 100 then
+        if n <= 96 then
+          if n <= 94 then
+            if n <= 93 then
+              F[93] = function(merged) -- Counts.mergedUnits
+                if now >= merged.ends then
+                  return 0
+                elseif now <= merged.from then return merged.units end
+                return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
+              end
+            else
+              F[94] = function(merged, count) -- mergeCount
+                local ends = F[91](count) -- Counts.endOf
+                local from = count.limit.kind == 'bucket' and now or ends
+                return { units = math.max(F[93](merged), F[92](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+              end
+            end
+          elseif n <= 95 then
+            F[95] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[91](count) -- Counts.endOf
+            end
+          else
+            F[96] = function(takenAt, marks, lacking, undoneRecord, deniedUs, hold, ...) -- readGiveOptions
+              local options = { receipt = { takenAt = takenAt < 0 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }, undoneRecord = undoneRecord, deniedUs = deniedUs, record = F[65](...) } -- Records.fromArguments
+              if hold then
+                local periodStart, ttlUs = unpack(hold)
+                options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
+              end
+              return options
+            end
+          end
+        elseif n <= 98 then
+          if n <= 97 then
+            F[97] = function(parts, ...) -- Give.run
+              local options = F[96](...) -- readGiveOptions
+              local record, units = options.record, parts[1].cost
+              if options.undoneRecord then
+                do
+                  local position = options.undoneRecord
+                  local deniedUs = options.deniedUs
+                  local record2, record_ends = nil
+                  repeat
+                    local value = values[position]
+                    if not value then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                      record2, record_ends = nil
+                      break
+                    end
+                    local missingBytes = partsAt + partsBytes - (#value + 1)
+                    if missingBytes % 8 ~= 0 then
+                      record2, record_ends = nil
+                      break
+                    end
+                    if missingBytes ~= 0 then partsAt = #value + 1 end
+                    record2, record_ends = true, ends
+                  until true
+                  if record2 then F[68](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                end
+              end
+              if record and F[78](parts, record) then return end -- Answers.repeatRecorded
+              local key = F[2](parts[1].position) -- Keys.forChange
+              local isGiven
+              repeat
+                local receipt = options.receipt
+                local isRollback = options.undoneRecord
+                local ledger = key.ledger and F[16](key) -- Ledger.open
+                if ledger and receipt.takenAt <= ledger.resetAt then
+                  isGiven = false
+                  break
+                end
+                for index = 1, #key.limits do
+                  local limit, state = key.limits[index], key.states[index]
+                  local given = receipt.lacking and units - receipt.lacking[index] or units
+                  local mark = receipt.marks and receipt.marks[index]
+                  limit.algorithm.advance(limit, state)
+                  if given > 0 and ledger and limit.isTokenBucket then
+                    do
+                      local takenAt = receipt.takenAt
+                      local limit2, state2 = key.limits[index], key.states[index]
+                      local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                      local fullAt = state2[1] > now and state2[1] or now
+                      local lastMark, returnsAt = fullAt, mark or takenAt
+                      if refunds then
+                        lastMark = F[115](refunds, fullAt) -- Refunds.positionOf
+                        returnsAt = mark and F[116](refunds, mark) or takenAt -- Refunds.instantOf
+                      end
+                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                      local wereTakenLast = mark == lastMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)
+                      if givenUs > 0 and not wereTakenLast then
+                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
+                        local position = mark ~= 2 ^ 1024 and mark or lastMark - givenUs
+                        do
+                          local refunds2 = key.ledger.refunds[index]
+                          local positions, sizes = refunds2.positions, refunds2.sizes
+                          local index2 = 1
+                          while positions[index2] and positions[index2] <= position do
+                            index2 = index2 + 1
+                          end
+                          table.insert(positions, index2, position)
+                          table.insert(sizes, index2, givenUs)
+                          while positions[1] and positions[1] - refunds2.passed - sizes[1] <= now do
+                            refunds2.passed = refunds2.passed + sizes[1]
+                            table.remove(positions, 1)
+                            table.remove(sizes, 1)
+                          end
+                          if #positions > 64 then
+                            do
+                              local nearest = 2
+                              for index3 = 3, #positions do
+                                if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                              end
+                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                              table.remove(positions, nearest)
+                              table.remove(sizes, nearest)
+                            end
+                          end
+                        end
+                      end
+                    end
+                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
+                end
+                isGiven = true
+              until true
+              if isGiven and options.hold then
+                do
+                  local reservation = options.hold
+                  local addedUnits = -units
+                  local ledger = key.ledger or F[16](key) -- Ledger.open
+                  local entries, isHeld
+                  repeat
+                    local entries2 = ledger.entries
+                    local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                    local ownUnits, kept, otherHolds = addedUnits, '', 0
+                    for offset = 1, #entries2, 40 do
+                      local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                      local isHold = name == '        '
+                      if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                        ownUnits = ownUnits + units2
+                      elseif not isHold or ends > now then
+                        kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                        otherHolds = otherHolds + (isHold and 1 or 0)
+                      end
+                    end
+                    if ownUnits <= 0 or otherHolds >= 128 then
+                      entries, isHeld = kept, false
+                      break
+                    end
+                    entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                  until true
+                  ledger.entries = entries
+                  if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+                end
+              end
+              do
+                local item = isGiven and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              local answerAt = length + 1
+              F[20](parts) -- Answers.pushStates
+              if record then
+                local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+                F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+              end
+            end
+          else
+            F[98] = function(key, limit, state) -- levelOf
+              local since = limit.algorithm.hasPeriods and state[1] or 0
+              return math.max(limit.algorithm.consumed(limit, state) - F[52](key, since), 0) -- Holds.heldUnits
+            end
+          end
+        elseif n <= 99 then
+          F[99] = function(parts) -- Levels.ofParts
+            local levels = nil
+            for _2, part in ipairs(parts) do
+              if byKey[part.position].hasThresholds then
+                local key = F[21](part.position) -- Keys.forPeek
+                F[5](key, 0) -- KeyState.peek
+                levels = levels or {}
+                for index, limit in ipairs(key.limits) do
+                  levels[#levels + 1] = F[98](key, limit, key.states[index]) -- levelOf
+                end
+              end
+            end
+            return levels
+          end
+        else
+          F[100] = function(before, after) -- Levels.push
+            length = length + 1
+            items[length] = '!'
+            for _2, level in ipairs(before) do
+              length = length + 1
+              items[length] = level
+            end
+            for _2, level in ipairs(after) do
+              length = length + 1
+              items[length] = level
+            end
+          end
+        end
+      elseif n <= 104 then
+        if n <= 102 then
+          if n <= 101 then
+            F[101] = function(choice) -- Metadata.forChoice
+              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+            end
+          else
+            F[102] = function(key) -- ownMetadata
+              if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+              return key.metadata
+            end
+          end
+        elseif n <= 103 then
+          F[103] = function(key) -- readMarkedPiece
+            local value = key.value
+            local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
+            if not head then return nil end
+            local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+            if textBytes % 1 ~= 0 or textBytes > #value then return nil end
+            local metadata = F[102](key) -- ownMetadata
+            if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
+            if inactiveUntil > now then
+              metadata.inactiveUntil = inactiveUntil
+              metadata.inactiveText = string.sub(value, 34, 33 + textBytes)
+            end
+            return 33 + textBytes + 1
+          end
+        else
+          F[104] = function(key) -- Metadata.loadInactive
+            local metadata = F[102](key) -- ownMetadata
+            if not metadata.inactive then
+              local text = metadata.inactiveText
+              local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
+              local units, from, ends = unpack(merged)
+              metadata.merged = { units = units, from = from, ends = ends }
+              metadata.inactive = F[89](text, 25, key.name) or {} -- Counts.decode
+            end
+            return metadata.inactive, metadata.merged
+          end
+        end
+      elseif n <= 106 then
+        if n <= 105 then
+          F[105] = function(key) -- Metadata.encodeHeader
+            local metadata, policy = key.metadata, key.policy
+            local header = policy.header
+            if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
+            if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
+            local text
+            repeat
+              local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+              if not isLoaded then
+                text = metadata.inactiveText
+                break
+              end
+              local merged = metadata.merged
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[90](metadata.inactive) -- Counts.encode
+            until true
+            local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+            return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
+          end
+        else
+          F[106] = function(key, blockUs) -- Metadata.block
+            local metadata = F[102](key) -- ownMetadata
+            if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+          end
+        end
+      elseif n <= 107 then
+        F[107] = function(key) -- Metadata.storeChoice
+          if key.metadata.isShared then
+            key.metadata = key.policy.metadata
+          else
+            key.metadata.choice = key.policy.choice
+          end
+        end
+      else
+        F[108] = function(items2) -- OldestWaiters.decodeWaiter
+          local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
+          local places = {}
+          for index = 4, #items2, 2 do
+            places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
+          end
+          return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
+        end
+      end
+    elseif n <= 124 then
+      if n <= 116 then
+        if n <= 112 then
+          if n <= 110 then
+            if n <= 109 then
+              F[109] = function(place) -- readOldest
+                local value = place.position and values[place.position]
+                if not value or #value < 24 then return nil end
+                local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+                local isCurrent = ends > now and ends <= now + 10000000 + 250000
+                if not isCurrent then return nil end
+                return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+              end
+            else
+              F[110] = function(waiter, partIndex) -- OldestWaiters.isBehind
+                local oldest = F[109](waiter.places[partIndex]) -- readOldest
+                return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
+              end
+            end
+          elseif n <= 111 then
+            F[111] = function(oldLimit, mark, limit) -- carryMark
+              if not F[133](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+              local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
+              return hasMoved and -mark or mark
+            end
+          else
+            F[112] = function(recordedPart, policy) -- carryReceipt
+              local rules = recordedPart.rules
+              local zeros = string.rep('\000', 512)
+              local oldCounts = F[89](rules .. '|' .. zeros, 1, '') -- Counts.decode
+              if not oldCounts then return nil end
+              local oldLimits, oldWidth = {}, 0
+              for index, count in ipairs(oldCounts) do
+                oldLimits[index], oldWidth = count.limit, oldWidth + count.limit.algorithm.width
+              end
+              local oldMarks, oldLacking
+              repeat
+                local answer, marks = recordedPart.answer, { nil }
+                if recordedPart.flags % 4 >= 2 then
+                  local lacking = {}
+                  for index = 1, #oldLimits do
+                    local units, mark = unpackNumbers('<dd', answer, 1 + 8 * (oldWidth + 3 * index + 1))
+                    marks[index], lacking[index] = mark, recordedPart.cost - units
+                  end
+                  oldMarks, oldLacking = marks, lacking
+                  break
+                end
+                local countBefore = 1
+                for index = 1, #oldLimits do
+                  local algorithm = oldLimits[index].algorithm
+                  marks[index] = unpackNumbers('<d', answer, 1 + 8 * (countBefore + algorithm.mark - 1))
+                  countBefore = countBefore + algorithm.width
+                end
+                oldMarks, oldLacking = marks, nil
+              until true
+              F[130](policy) -- Rules.nameLimits
+              local kept = F[138](oldCounts, policy.limits) -- SameLimit.keptCounts
+              local marks, lacking = {}, {}
+              for index, limit in ipairs(policy.limits) do
+                local count = kept[index]
+                if count then
+                  marks[index] = F[111](count.limit, oldMarks[count.index], limit) -- carryMark
+                  lacking[index] = oldLacking and oldLacking[count.index] or 0
+                else
+                  marks[index], lacking[index] = 0, recordedPart.cost
+                end
+              end
+              return marks, lacking
+            end
+          end
+        elseif n <= 114 then
+          if n <= 113 then
+            F[113] = function(passed) -- createRefunds
+              return { passed = passed, positions = {}, sizes = {} }
+            end
+          else
+            F[114] = function(refunds) -- totalOf
+              local total = refunds.passed
+              for index = 1, #refunds.sizes do
+                total = total + refunds.sizes[index]
+              end
+              return total
+            end
+          end
+        elseif n <= 115 then
+          F[115] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[114](refunds) -- totalOf
+          end
+        else
+          F[116] = function(refunds, position) -- Refunds.instantOf
+            local instant = position - refunds.passed
+            for index, refundPosition in ipairs(refunds.positions) do
+              if refundPosition > position then break end
+              instant = instant - refunds.sizes[index]
+            end
+            return instant
+          end
+        end
+      elseif n <= 120 then
+        if n <= 118 then
+          if n <= 117 then
+            F[117] = function(refunds, fullAt) -- Refunds.markTaken
+              local position = F[115](refunds, fullAt) -- Refunds.positionOf
+              local lastPosition = refunds.positions[#refunds.positions]
+              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[114](refunds), {}, {} end -- totalOf
+              return position
+            end
+          else
+            F[118] = function(policy) -- rulesIdOf
+              policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
+              return policy.rulesId
+            end
+          end
+        elseif n <= 119 then
+          F[119] = function(numbers) -- splitByLimit
+            local byLimit, at = {}, 1
+            while true do
+              local passed, count = numbers[at], numbers[at + 1]
+              if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
+              at = at + 2
+              local refunds = F[113](passed) -- createRefunds
+              for index = 1, count do
+                refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
+                at = at + 2
+              end
+              byLimit[#byLimit + 1] = refunds
+            end
+          end
+        else
+          F[120] = function(key, text) -- Refunds.decode
+            local count = (#text - 8) / 8
+            local stored = F[119](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[118](key.policy) then return stored end -- rulesIdOf
+            local largest = 0
+            for _2, refunds in ipairs(stored) do
+              largest = math.max(largest, F[114](refunds)) -- totalOf
+            end
+            local byLimit = {}
+            for index = 1, #key.limits do
+              byLimit[index] = F[113](largest) -- createRefunds
+            end
+            return byLimit
+          end
+        end
+      elseif n <= 122 then
+        if n <= 121 then
+          F[121] = function(byLimit, policy) -- Refunds.encode
+            local text, hasAny = '', false
+            for _2, refunds in ipairs(byLimit) do
+              local numbers = { refunds.passed, #refunds.positions }
+              for index, position in ipairs(refunds.positions) do
+                numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
+              end
+              text = text .. pack(F[57](#numbers), unpack(numbers)) -- Numbers.formatOf
+              hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
+            end
+            return hasAny and F[118](policy) .. text or '' -- rulesIdOf
+          end
+        else
+          F[122] = function(limit, state, clearsPrevious) -- clearLimit
+            if limit.keepsPrevious and not clearsPrevious then
+              if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
+              if now < state[3] then state[2] = state[5] end
+              local ends = limit.algorithm.unusedFrom(limit, state)
+              if ends > now then return ends end
+            end
+            for number = 1, #state do
+              state[number] = 0
+            end
+            return nil
+          end
+        end
+      elseif n <= 123 then
+        F[123] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+          if onlyLimit then
+            do
+              local position = parts[1].position
+              local key = F[2](position) -- Keys.forChange
+              local limit = key.limits[onlyLimit]
+              F[122](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              if limit.entries then F[50](limit.entries) end -- Entries.delete
+            end
+          else
+            do
+              local position = parts[1].position
+              local oldKey = F[2](position) -- Keys.forChange
+              local ledger = F[16](oldKey) -- Ledger.open
+              ledger.resetAt = now
+              ledger.entries = ''
+              ledger.ends = math.max(ledger.ends, now + 86400000000)
+              values[position], changed[position] = false, nil
+              local key = F[2](position) -- Keys.forChange
+              key.ledger = ledger
+              if not clearsPrevious then
+                do
+                  local inactive = F[104](key) -- Metadata.loadInactive
+                  local oldInactive = F[104](oldKey) -- Metadata.loadInactive
+                  for _2, count in ipairs(oldInactive) do
+                    local ends = count.limit.keepsPrevious and F[122](count.limit, count.state) -- clearLimit
+                    if ends then
+                      inactive[#inactive + 1] = count
+                      key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, ends)
+                    end
+                  end
+                  local hasTotal = #inactive > 0
+                  for index, limit in ipairs(oldKey.limits) do
+                    local ends = F[122](limit, oldKey.states[index]) -- clearLimit
+                    hasTotal = hasTotal or ends ~= nil
+                  end
+                  if hasTotal then key.states, key.metadata.choice = oldKey.states, oldKey.metadata.choice end
+                end
+              end
+              call('DEL', key.name)
+            end
+          end
+          length = length + 1
+          items[length] = 1
+          F[20](parts) -- Answers.pushStates
+        end
+      else
+        F[124] = function(durationUs) -- formatDuration
+          local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
+          for _2, unit in ipairs(units) do
+            local name, unitUs = unpack(unit)
+            if durationUs % unitUs == 0 then return durationUs / unitUs .. name end
+          end
+          return nil
+        end
+      end
+    elseif n <= 132 then
+      if n <= 128 then
+        if n <= 126 then
+          if n <= 125 then
+            F[125] = function(limit) -- impliedId
+              if limit.kind == 'calendar-window' then
+                return F[23](limit.rule) -- CalendarWindow.impliedId
+              elseif limit.kind == 'bucket' then
+                return '/1s'
+              elseif limit.kind == 'concurrency' then return '/concurrency' end
+              return '/' .. (limit.windowUs and F[124](limit.windowUs) or limit.rule) -- formatDuration
+            end
+          else
+            F[126] = function(limit, text) -- nameLimit
+              limit.text = text
+              limit.isOwnRule = string.sub(text, 1, 1) == '~'
+              limit.countId = limit.isOwnRule and string.sub(text, 2) or text
+              limit.rule = string.match(limit.countId, '[^=]*$')
+              limit.id = string.match(limit.countId, '^(.*)=') or F[125](limit) -- impliedId
+            end
+          end
+        elseif n <= 127 then
+          F[127] = function(rule, pattern) -- numbersIn
+            local numbers = { string.match(rule, pattern) }
+            for index = 1, #numbers do
+              numbers[index] = tonumber(numbers[index])
+              if numbers[index] == 0 or numbers[index] >= 2 ^ 53 then return nil end
+            end
+            return numbers[1] and numbers
+          end
+        else
+          F[128] = function(rule) -- createKnownLimit
+            local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
+            local algorithm = F[7](code) -- Algorithms.find
+            local arguments = algorithm and algorithm.parseRule(rule, F[127]) -- numbersIn
+            if not arguments then return nil end
+            local limit = algorithm.create(0, unpack(arguments))
+            limit.algorithm = algorithm
+            return limit
+          end
+        end
+      elseif n <= 130 then
+        if n <= 129 then
+          F[129] = function(rule) -- createUnknownLimit
+            local width = string.match(rule, '^(%d%d?)%l')
+            if not width then return nil end
+            hasSkippedCount = true
+            return { algorithm = { width = tonumber(width), mark = 1 } }
+          end
+        else
+          F[130] = function(policy) -- Rules.nameLimits
+            if policy.limits[1].rule then return end
+            local nextText = string.gmatch(policy.rules, '[^;]+')
+            for _2, limit in ipairs(policy.limits) do
+              F[126](limit, nextText()) -- nameLimit
+            end
+          end
+        end
+      elseif n <= 131 then
+        F[131] = function(limit) -- familyOf
+          if limit.kind == 'bucket' then
+            return 'bucket'
+          elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+            return limit.windowUs
+          elseif limit.kind == 'calendar-window' then return F[23](limit.rule) end -- CalendarWindow.impliedId
+          return limit.rule
+        end
+      else
+        F[132] = function(first, second) -- SameLimit.hasSameFamily
+          return F[131](first) == F[131](second) -- familyOf, familyOf
+        end
+      end
+    elseif n <= 136 then
+      if n <= 134 then
+        if n <= 133 then
+          F[133] = function(first, second) -- SameLimit.hasSamePace
+            return F[132](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+          end
+        else
+          F[134] = function(limit) -- hasName
+            return not find(limit.id, '/', 1, true)
+          end
+        end
+      elseif n <= 135 then
+        F[135] = function(oldCounts, limits) -- countUses
+          local byId, byUnit = {}, { permits = 0, units = 0 }
+          local addUse = function(limit)
+            byId[limit.id] = (byId[limit.id] or 0) + 1
+            byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
+          end
+          for _2, count in ipairs(oldCounts) do
+            addUse(count.limit)
+          end
+          for _2, limit in ipairs(limits) do
+            addUse(limit)
+          end
+          return { byId = byId, byUnit = byUnit }
+        end
+      else
+        F[136] = function(old, new, uses) -- isSameLimit
+          if old.id == new.id then return true end
+          local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
+          if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.isOwnRule or new.isOwnRule then return false end
+          if F[134](old) and F[134](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[134](old) or F[134](new)) and F[133](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
+          return onlyNameDiffers or areAloneInUnit
+        end
+      end
+    elseif n <= 138 then
+      if n <= 137 then
+        F[137] = function(oldCounts, limit, uses) -- findSameCount
+          for _2, count in ipairs(oldCounts) do
+            if F[136](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[134] = function(old, state) -- keepPrevious
-          local inactive, hasTotal = F[117](state), false -- loadInactive
-          for _2, count in ipairs((F[117](old))) do -- loadInactive
-            local ends = count.limit.keepsPrevious and F[133](count.limit, count.s, 1) -- clearLimit
-            if ends then
-              inactive[#inactive + 1] = count
-              state.metadata.inactiveUntil = math.max(state.metadata.inactiveUntil, ends)
-            end
+        F[138] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[135](oldCounts, limits) -- countUses
+          for index, limit in ipairs(limits) do
+            local count = F[137](oldCounts, limit, uses) -- findSameCount
+            if count and F[132](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
-          for n2, limit in ipairs(old.limits) do
-            if F[133](limit, old.s, old.policy.ats[n2]) then hasTotal = true end -- clearLimit
-          end
-          if hasTotal or inactive[1] then state.s, state.metadata.choice = old.s, old.metadata.choice end
-        end
-      end
-    elseif n <= 137 then
-      if n <= 135 then
-        F[135] = function(i, _2, only, previous) -- reset
-          local old = F[4](list[i]) -- stateOf
-          if only then
-            F[133](old.limits[only], old.s, old.policy.ats[only], previous) -- clearLimit
-            if old.limits[only].entries then F[69](old.limits[only].entries) end -- drop
-            return F[38](1, i, i) -- answerStanding
-          end
-          local ledger = F[24](old) -- openLedger
-          ledger.resetAt, ledger.entries, ledger.ends = now, '', math.max(ledger.ends, now + 86400000000)
-          values[list[i]], states[list[i]] = false, nil
-          F[4](list[i]).ledger = ledger -- stateOf
-          if not previous then F[134](old, F[4](list[i])) end -- keepPrevious, stateOf
-          call('DEL', KEYS[list[i]])
-          F[38](1, i, i) -- answerStanding
-        end
-      elseif n <= 136 then
-        F[136] = function(rule, pattern) -- numbersIn
-          local numbers = { string.match(rule, pattern) }
-          for i = 1, #numbers do
-            numbers[i] = tonumber(numbers[i])
-            if numbers[i] == 0 or numbers[i] >= 2 ^ 53 then return nil end
-          end
-          return numbers[1] and numbers
-        end
-      else
-        F[137] = function(limit) -- impliedId
-          if limit.kind == 'cw' then return F[3]('cw').impliedId(limit.rule) end -- kindOf
-          if limit.kind == 'tb' then return '/1s' end
-          if limit.kind == 'cc' then return '/concurrency' end
-          for unit, us in string.gmatch(limit.window and 'd=864e8 h=36e8 m=6e7 s=1e6 ms=1e3' or '', '(%l+)=(%w+)') do
-            if limit.window % us == 0 then return '/' .. limit.window / us .. unit end
-          end
-          return '/' .. limit.rule
+          return kept
         end
       end
     elseif n <= 139 then
-      if n <= 138 then
-        F[138] = function(limit, text) -- named
-          limit.text, limit.isOwnRule, limit.countId = text, string.sub(text, 1, 1) == '~', string.match(text, '^~?(.*)')
-          limit.rule = string.match(limit.countId, '[^=]*$')
-          limit.id = string.match(limit.countId, '^(.*)=') or F[137](limit) -- impliedId
-          return limit
+      F[139] = function(parts) -- TakeOrCharge.run
+        local replyLength = length
+        local isAllowed, delays = F[9](parts) -- Take.run
+        if not delays then return end
+        for index, part in ipairs(parts) do
+          local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
+          if not wasTaken and part.cost > 0 then
+            do
+              local key = F[2](part.position) -- Keys.forChange
+              if key.policy.hasCounts then F[107](key) end -- Metadata.storeChoice
+              F[54](key, part.cost) -- KeyState.charge
+            end
+          end
         end
-      else
-        F[139] = function(text) -- parseLimit
-          local rule = string.match(text, '[^=~]*$')
-          local kind = F[3](find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)) -- kindOf
-          local arguments = kind and kind.decode(rule, F[136]) -- numbersIn
-          local limit = arguments and kind.create(0, unpack(arguments)) or nil
-          if limit then
-            limit.width = kind.width
-          elseif find(rule, '^%d%d?%l') then limit, reply.hasSkipped = { width = tonumber(string.match(rule, '^%d+')) }, true end
-          return limit and F[138](limit, text) -- named
-        end
-      end
-    elseif n <= 140 then
-      F[140] = function(policy) -- nameLimits
-        local nextText = not policy.limits[1].rule and string.gmatch(policy.rules, '[^;]+')
-        for i = 1, nextText and #policy.limits or 0 do
-          F[138](policy.limits[i], nextText()) -- named
+        if not isAllowed then
+          for index = replyLength + 1, length do
+            items[index] = nil
+          end
+          length = replyLength
+          length = length + 1
+          items[length] = 0
+          F[74](parts) -- Answers.pushPeeks
         end
       end
     else
-      F[141] = function(first, last) -- takeOrCharge
-        local start = filled
-        local longest, delays = F[13](first, last) -- take
-        for i = first, delays and last or 0, 3 do
-          local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-          if isLeft and list[i + 1] > 0 then F[71](F[4](list[i]), list[i + 1], true) end -- charge, stateOf
+      F[140] = function(parts) -- Usage.run
+        local position = parts[1].position
+        local key = F[21](position) -- Keys.forPeek
+        local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
+        F[75](key, 0, lastChoice) -- Answers.pushPrefix
+        length = length + 1
+        items[length] = 1
+        F[20](parts) -- Answers.pushStates
+        do
+          local key2 = F[21](position) -- Keys.forPeek
+          local holds = F[51](key2) -- Holds.list
+          do
+            local item = #holds
+            length = length + 1
+            items[length] = item
+          end
+          for _2, hold in ipairs(holds) do
+            do
+              local item = hold.periodStart
+              length = length + 1
+              items[length] = item
+            end
+            do
+              local item = hold.units
+              length = length + 1
+              items[length] = item
+            end
+          end
         end
-        if longest == 0 then return end
-        for n2 = start + 1, filled do
-          reply[n2] = nil
+        do
+          local key2 = F[21](position) -- Keys.forPeek
+          local delay = F[5](key2, 1) -- KeyState.peek
+          local waits = delay and delay.waits or {}
+          for index = 1, #key2.limits do
+            local waitUs = waits[index] or 0
+            do
+              local item = waitUs == 2 ^ 1024 and 0 or waitUs
+              length = length + 1
+              items[length] = item
+            end
+          end
         end
-        filled = start
-        F[38](0, first, last, true) -- answerStanding
       end
     end
     return F[n]
   end })
-  local runCommands = F[1] -- runCommands
-  runCommands()
-elseif mayPack and filled < 7000 then return pack(string.rep('<d', filled), unpack(reply, 1, filled)) end
-return reply
+  local run = F[1] -- Commands.run
+  run(nextKey, commandAt)
+elseif policies[1] and length < 7000 then
+  local packed = pack(string.rep('<d', length), unpack(items, 1, length))
+  return packed
+end
+return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script d8eb6ab8ca83859eb119799cc811c0f05f5d8e2d and "user_script:12", see line 12.
+-- If an error of Redis names the script 2293f18809004801e5059e260639dd1d546c1253 and "user_script:12", see line 12.

@@ -13,7 +13,6 @@ import {
   nameOf,
   reject,
   rewrite,
-  walk,
 } from "./tree.mjs";
 
 const LOOPS = ["while", "repeat", "for"];
@@ -46,14 +45,32 @@ export function inlineCalls(tree, functions, callers = []) {
     reject(call, "the first stage cannot inline a recursive call", "Use a loop");
   checkInlinable(definition);
 
+  const visitBody = (body) => inlineCalls(body, functions, [...callers, definition]);
+  return inlineCall(tree, definition, visit, visitBody);
+}
+
+const unchanged = (tree) => tree;
+
+/** Returns the statements that replace the call `f(…)` or `local a, b = f(…)`. */
+export function inlineCall(
+  statement,
+  definition,
+  visitArguments = unchanged,
+  visitBody = unchanged,
+) {
+  const call = callOf(statement);
   const { variables, body } = duplicate(definition);
-  const statements = [
-    ...bind(variables, visit(call.values)),
-    ...inlineCalls(body, functions, [...callers, definition]),
-  ];
-  const results = tree.variables ?? [];
+  const statements = [...bind(variables, visitArguments(call.values)), ...visitBody(body)];
+  const results = statement.variables ?? [];
   const count = call.isOpen ? results.length : 1;
   return [...withResults(statements, results.slice(0, count)), local(results.slice(count), [])];
+}
+
+const returnInLoop = ({ body }) => returnsIn(findAll(body, ({ type }) => LOOPS.includes(type)))[0];
+
+export function canInline(definition) {
+  const hasClosure = findAll(definition.body, ({ type }) => type === "function").length > 0;
+  return !hasClosure && !definition.hasVarargs && !returnInLoop(definition);
 }
 
 function checkInlinable(definition) {
@@ -63,15 +80,13 @@ function checkInlinable(definition) {
       "the first stage cannot inline a function with `...`",
       "Name each parameter",
     );
-  walk(definition.body, (node) => {
-    const [exit] = LOOPS.includes(node.type) ? returnsIn(node) : [];
-    if (exit)
-      reject(
-        exit,
-        "the first stage cannot inline a `return` in a loop",
-        "Use `break`, and return after the loop",
-      );
-  });
+  const exit = returnInLoop(definition);
+  if (exit)
+    reject(
+      exit,
+      "the first stage cannot inline a `return` in a loop",
+      "Use `break`, and return after the loop",
+    );
 }
 
 /** Declares the parameters one by one, so that a table among them can be split. */

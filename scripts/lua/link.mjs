@@ -1,94 +1,85 @@
 // Links the Lua files into one script. README.md describes the steps, and the Lua that they accept.
 
-import { posix } from "node:path";
 import { isConstant } from "./fold.mjs";
+import { expandFormulas } from "./formulas.mjs";
 import { inlineCalls } from "./inline.mjs";
-import { extract, outputFor, readModules } from "./module.mjs";
+import { extract, readModules } from "./module.mjs";
 import { defineOnFirstUse } from "./on-first-use.mjs";
 import { DIRECTIVES, parse } from "./parse.mjs";
 import { print } from "./print.mjs";
 import { simplify } from "./simplify.mjs";
-import {
-  assignedIn,
-  callOf,
-  findAll,
-  isGlobal,
-  local,
-  nameOf,
-  reject,
-  rewrite,
-  substitute,
-  walk,
-} from "./tree.mjs";
+import { assignedIn, isGlobal, local, nameOf, reject, rewrite, substitute, walk } from "./tree.mjs";
 
-const isDirective = (statement, name) => isGlobal(callOf(statement)?.base, name);
-
-/** To look up `math.max` in each use is cheaper than to share a variable for it. */
-const isLibraryMember = ({ type, base, key }) =>
-  type === "index" &&
-  key.type === "literal" &&
-  (isGlobal(base, "math") || isGlobal(base, "string"));
+const NO_USAGE = { groups: [], rareFiles: [], inlined: [], cached: {} };
 
 /**
  * Returns the script as `text`, and as `readable` with the same lines.
  * @param files the texts of the Lua files, by path.
- * @param usage see defineOnFirstUse().
+ * @param usage see USAGE in sources.mjs.
  * @throws LuaError
  */
-export function link(files, mainPath, usage = { groups: [], rareFiles: [] }) {
-  const { modules, outputs } = readModules(
-    Object.entries(files).filter(([path]) => path !== mainPath),
-  );
-  const others = new Map(modules.map((module) => [module.path, module]));
-  const main = { body: linkFirstStage(parse(mainPath, files[mainPath]), mainPath, others) };
-  const all = [main, ...others.values()];
-  const assigned = assignedIn(all.map(({ body }) => body));
-  replaceConstants(all, assigned);
-  const functions = extract(all, assigned, ({ type }) => type === "function");
+export function link(files, mainPath, usage = NO_USAGE) {
+  const modules = readModules(files, mainPath);
+  const assigned = assignedIn(modules.map(({ body }) => body));
+  replaceAliases(modules, assigned);
+  replaceConstants(modules, assigned);
 
-  const firstStage = inlineCalls(main.body, functions);
-  const [start] = findAll(firstStage, (node) => isDirective(node, "linkOthers"));
-  const script = rewrite(firstStage, (node) => {
-    if (node !== start || node.type !== "local") return;
-    const entries = node.variables.map((variable) => nameOf(outputFor(variable, outputs)));
-    const statements = [...others.values()].flatMap(({ body }) => body);
-    return defineOnFirstUse(statements, local(node.variables, entries), functions, usage);
+  const written = extract(modules, assigned, ({ type }) => type === "function");
+  const functions = new Map(
+    [...written].map(([variable, definition]) => [variable, expandFormulas(definition, written)]),
+  );
+
+  const main = modules.find(({ path }) => path === mainPath);
+  const early = new Set([...main.imports, main]);
+  const late = modules.filter((module) => !early.has(module));
+  const firstStage = inlineCalls(expandFormulas(statementsOf([...early]), written), functions);
+
+  const script = rewrite(firstStage, ({ entries, variables }) => {
+    if (!Array.isArray(entries)) return;
+    const entry = local(variables, entries.map(nameOf));
+    return defineOnFirstUse(statementsOf(late), entry, functions, usage);
   });
   walk(script, (node) => {
     if (DIRECTIVES.includes(node.name))
       reject(node, `${node.name} cannot stand here`, "Use it as scripts/lua/README.md shows");
   });
-  return print(simplify(script));
+  return print(simplify(cacheGlobals(script, usage.cached)));
 }
 
-/** Replaces each `link('name')` by the statements of that file, and takes the file out of `others`. */
-function linkFirstStage(statements, mainPath, others) {
-  const shared = new Map();
-  const linked = statements.flatMap((statement) => {
-    if (!isDirective(statement, "link")) return statement;
-    const name = `${callOf(statement).values[0]?.value}.lua`;
-    const module = others.get(posix.join(posix.dirname(mainPath), name));
-    if (!module)
-      reject(statement, `${name} is missing or linked twice`, "Link a file of this folder once");
-    others.delete(module.path);
-    for (const [at, variable] of (statement.variables ?? []).entries()) {
-      if (module.outputs[at]?.name !== variable.name)
-        reject(
-          variable,
-          `${variable.name} is not output ${at + 1} of ${name}`,
-          "List its outputs in their order",
-        );
-      shared.set(variable, nameOf(module.outputs[at]));
-    }
-    return module.body;
-  });
-  return substitute(linked, shared);
+const statementsOf = (modules) => modules.flatMap(({ body }) => body);
+
+/** After `local now = Call.now`, both names stand for one variable. */
+function replaceAliases(modules, assigned) {
+  const isFixed = ({ variable }) => variable && !assigned.has(variable);
+  const aliases = extract(modules, assigned, isFixed);
+  const resolve = (node) =>
+    aliases.has(node.variable) ? resolve(aliases.get(node.variable)) : node;
+  const originals = new Map([...aliases].map(([alias, node]) => [alias, resolve(node)]));
+  for (const module of modules) module.body = substitute(module.body, originals);
 }
 
 /** Puts the constants of all files in their places, so that their order does not matter. One may use another. */
 function replaceConstants(modules, assigned) {
-  const constants = extract(modules, assigned, (node) => isConstant(node) || isLibraryMember(node));
+  const constants = extract(modules, assigned, isConstant);
   if (constants.size === 0) return;
   for (const module of modules) module.body = substitute(module.body, constants);
   replaceConstants(modules, assigned);
+}
+
+/** Looks up library functions once. `cached` has them by the names of their variables: `{ call: "redis.call" }`. */
+function cacheGlobals(script, cached) {
+  const names = Object.keys(cached);
+  if (names.length === 0) return script;
+
+  const [declaration] = parse(
+    "scripts/lua/sources.mjs",
+    `local ${names} = ${Object.values(cached)}`,
+  );
+  const replaced = rewrite(script, (node) => {
+    const at = declaration.values.findIndex(
+      ({ base, key }) => isGlobal(node.base, base.name) && node.key?.value === key.value,
+    );
+    return at < 0 ? undefined : nameOf(declaration.variables[at]);
+  });
+  return [declaration, ...replaced];
 }

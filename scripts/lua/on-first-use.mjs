@@ -4,17 +4,20 @@
 // The functions become the elements of a table `F`, whose metatable defines a missing one. That also spares Lua 5.1 a
 // search: a function that captures a variable of the running function looks through all variables captured before.
 
+import { canInline, inlineCall } from "./inline.mjs";
 import {
   assign,
   binary,
   branch,
   callGlobal,
+  callOf,
   index,
   literal,
   local,
   NIL,
   nameOf,
   reject,
+  rewrite,
   substitute,
   usedIn,
   walk,
@@ -24,15 +27,14 @@ import {
  * Returns the statements of the second stage.
  * @param statements those of its files, without their constants and functions.
  * @param entry the statement that declares its entry points.
- * @param functions the definitions of all functions, by variable.
- * @param usage `groups` of names that are defined together, and the `rareFiles`, for which `F` has no room at first.
+ * @param written the definitions of all functions, by variable.
+ * @param usage see USAGE in sources.mjs.
  */
-export function defineOnFirstUse(statements, entry, functions, usage) {
-  checkDeclarations(statements, functions);
-  const needed = usedIn(entry);
-  for (const variable of needed)
-    for (const used of usedIn(functions.get(variable) ?? [])) needed.add(used);
-  const all = [...functions.keys()].filter((variable) => needed.has(variable));
+export function defineOnFirstUse(statements, entry, written, usage) {
+  checkDeclarations(statements, written);
+  const needed = neededBy(entry, inlineSome(neededBy(entry, written), entry, usage.inlined));
+  const functions = neededBy(entry, defineInTables(needed, entry));
+  const all = [...functions.keys()];
   const together = usage.groups.map((names) => names.flatMap((name) => functionsNamed(name, all)));
   const single = all.filter((variable) => !together.flat().includes(variable));
   const rare = single.filter(({ at }) =>
@@ -47,7 +49,7 @@ export function defineOnFirstUse(statements, entry, functions, usage) {
       .flat()
       .map((variable, at) => [
         variable,
-        { ...index(nameOf(table), literal(at + 1)), label: variable.name },
+        { ...index(nameOf(table), literal(at + 1)), label: fullNameOf(variable) },
       ]),
   );
 
@@ -70,10 +72,65 @@ export function defineOnFirstUse(statements, entry, functions, usage) {
   return substitute([...statements, ...setUp, entry], elements);
 }
 
+const fullNameOf = ({ fullName, name }) => fullName ?? name;
+
+const mapDefinitions = (functions, change) =>
+  new Map([...functions].map(([variable, definition]) => [variable, change(definition)]));
+
+/** Returns the functions that the entry points can reach. */
+function neededBy(entry, functions) {
+  const needed = usedIn(entry);
+  for (const variable of needed)
+    for (const used of usedIn(functions.get(variable) ?? [])) needed.add(used);
+  return new Map([...functions].filter(([variable]) => needed.has(variable)));
+}
+
+/**
+ * Inlines functions as in the first stage, wherever their call is a statement of its own: those that have only one
+ * use, and those with the given names.
+ */
+function inlineSome(functions, entry, names) {
+  const uses = countUses(functions, entry);
+  const named = names.flatMap((name) => functionsNamed(name, [...functions.keys()]));
+  const inlined = new Map(
+    [...functions].filter(
+      ([variable, definition]) =>
+        (uses.get(variable) === 1 || named.includes(variable)) && canInline(definition),
+    ),
+  );
+
+  const inline = (node) => {
+    const { variable } = callOf(node)?.base ?? {};
+    if (!inlined.has(variable) || callOf(node).method) return;
+    // The body may have further calls.
+    const statements = inlineCall(node, inlined.get(variable));
+    return rewrite(statements, inline);
+  };
+  return mapDefinitions(functions, (definition) => rewrite(definition, inline));
+}
+
+function countUses(functions, entry) {
+  const uses = new Map();
+  walk([entry, ...functions.values()], ({ variable }) => {
+    if (functions.has(variable)) uses.set(variable, (uses.get(variable) ?? 0) + 1);
+  });
+  return uses;
+}
+
+/** If `{ wait = wait }` is the only use of a function, it is defined right there. That spares a search in `F`. */
+function defineInTables(functions, entry) {
+  const uses = countUses(functions, entry);
+  const define = (node) => {
+    if (node.type !== "field" || uses.get(node.right.variable) !== 1) return;
+    return { ...node, right: functions.get(node.right.variable) };
+  };
+  return mapDefinitions(functions, (definition) => rewrite(definition, define));
+}
+
 function functionsNamed(name, all) {
-  const found = all.filter((variable) => variable.name === name);
+  const found = all.filter((variable) => fullNameOf(variable) === name);
   if (found.length > 0) return found;
-  reject({ at: "scripts/lua/sources.mjs" }, `the second stage has no ${name}`, "Update its group");
+  reject({ at: "scripts/lua/sources.mjs" }, `the second stage has no ${name}`, "Update USAGE");
 }
 
 /** The files have no order, so they must not act when they are loaded. */

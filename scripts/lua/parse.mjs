@@ -4,7 +4,7 @@ import luaparse from "luaparse";
 import { assign, binary, branch, index, literal, local, reject } from "./tree.mjs";
 
 /** Functions that exist only for the linker. */
-export const DIRECTIVES = ["link", "linkOthers", "plainLimit"];
+export const DIRECTIVES = ["require", "plainLimit"];
 export const GLOBALS = [
   ..."ARGV KEYS bit cjson cmsgpack math redis string struct table".split(" "),
   ..."assert error getmetatable ipairs next pairs pcall rawequal rawget rawset".split(" "),
@@ -80,7 +80,7 @@ class Reader {
     const { name } = node;
     if (this.scope.has(name)) return { type: "name", variable: this.scope.get(name) };
     if (GLOBALS.includes(name)) return { type: "global", name };
-    const remedy = "Declare it with `local`, or add it to the inputs of the file";
+    const remedy = "Declare it with `local`, or require its module";
     reject({ at: this.at(node) }, `${name} is an unknown global`, remedy);
   }
 

@@ -97,7 +97,7 @@ class Printer {
 
   name(node) {
     if (this.names.has(node.variable)) return this.names.get(node.variable);
-    const remedy = "Declare it in a file that main.lua links earlier";
+    const remedy = "Declare it in a file that main.lua requires earlier";
     reject(node, `${node.variable.name} does not exist yet when this runs`, remedy);
   }
 

@@ -1,4 +1,4 @@
-# The globals of a script in Redis, and the names that the linker replaces.
+# The globals of a script in Redis, and a name that the linker replaces.
 base: lua51
 globals:
   ARGV: { any: true }
@@ -6,6 +6,4 @@ globals:
   cjson: { any: true }
   redis: { any: true }
   struct: { any: true }
-  link: { args: [{ type: string }] }
-  linkOthers: { args: [] }
   plainLimit: { args: [{ type: table }, { type: number }, { type: table }] }

@@ -7,22 +7,34 @@ import { root } from "../setup/packages.mjs";
 const SOURCES = "packages/tidegate/src";
 export const MAIN = `${SOURCES}/stores/redis/lua/main.lua`;
 
+const words = (text) => text.trim().split(/\s+/);
+
+/** These settings change only the speed of the script. */
 export const USAGE = {
   /** A call that needs one function of a group needs most of them. To define them together takes half the time. */
   groups: [
-    "runCommands readPolicy kindOf stateOf readState readNumbers unusedFrom writeState write peek push append",
-    "take readTakeOptions answerRetry peekAll takePart takeFrom",
-    "partText writeRecord keepRefunds latestStart",
-    "loadLedger openLedger changeHold withHold",
-    "settle eachReserved settlePart release readPart changeRecord readReceipt readRecord",
-    "tokenBucket takeBucket consumedOfBucket",
-    "answerStanding peekState",
-  ].map((names) => names.split(" ")),
+    "Commands.run Keys.forChange readKey Numbers.read KeyState.peek PartAnswer.push Algorithms.find Expiry.write",
+    "Take.run KeyState.take",
+    "Records.encodePart Records.write Ledger.keepRefunds Holds.latestStart",
+    "Ledger.load Ledger.open",
+    "TokenBucket.define takeFromBucket consumedOfBucket",
+    "Answers.pushStates Keys.forPeek",
+  ].map(words),
   /** Room for a function costs every call 50 instructions. Those of these files get it only if a call needs one. */
   rareFiles:
-    "changed-limits rules metadata refunds commands reservations answers certain-excess reset-key take-or-charge".split(
-      " ",
-    ),
+    words(`answers certain-excess changed-limits checks commands counts give levels metadata oldest-waiters
+    receipts refunds reset-key rules same-limit take-or-charge usage`),
+  /** The second stage inlines a function that has only one caller, and also these. */
+  inlined:
+    words(`Reply.push Reply.pushWait Policies.splitHeader readStates latestUse readHead refillTime
+    Holds.changeKey endHold matchParts Records.readParts readMarks Records.read KeyState.giveBack`),
+  /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */
+  cached: {
+    pack: "struct.pack",
+    unpackNumbers: "struct.unpack",
+    find: "string.find",
+    call: "redis.call",
+  },
 };
 
 /** Returns the texts by their path in the repository. */

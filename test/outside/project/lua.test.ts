@@ -1,4 +1,4 @@
-// Each Lua file of the Redis script is valid by itself. It uses all of its inputs, and no other variable.
+// Each Lua file of the Redis script is valid by itself. It uses all modules that it requires, and no unknown variable.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -16,7 +16,7 @@ test("selene accepts the Lua files", () => {
   assert.equal(status, 0, stdout);
 });
 
-test("selene rejects a missing input and an unused one", () => {
-  assert.match(selene("-", "return now").stdout, /undefined_variable/);
-  assert.equal(selene("-", "local now = ...").status, 1);
+test("selene rejects a missing module and an unused one", () => {
+  assert.match(selene("-", "return Call.now").stdout, /undefined_variable/);
+  assert.equal(selene("-", "local Call = require('call')").status, 1);
 });

@@ -33,7 +33,7 @@ test("the layout and the comments of the files do not change the script", {
 
 test("the first stage has no function, and no table for a limit, a state or a mode", () => {
   const [firstStage] = SCRIPT.text.split("local F = ");
-  assert.doesNotMatch(firstStage!, /\bfunction\b|\b(limit|s|mode)\d*[.[]/);
+  assert.doesNotMatch(firstStage!, /\bfunction\b|\b(limit|state|mode|result)\d*[.[]/);
 });
 
 test("calls, constants, copies and named arguments cost nothing", () => {
@@ -48,22 +48,24 @@ test("calls, constants, copies and named arguments cost nothing", () => {
 
 const names = (count: number) => Array.from({ length: count }, (_, at) => `v${at}`).join();
 const F = "local function f() end";
+const MODULE = "local A = {} function A.f() end";
 const KIND = `${F} local function k() return { arity = 0, create = f } end`;
 const PLAIN = "local g, at = ARGV, 1 local kind, limit = plainLimit(g, at, { k = k })";
 
 /** By the text of main.lua: the text of a.lua, with a fault in line 2, and a part of the message. */
 const REJECTED: Record<string, [code: string, message: string][]> = {
-  "link('a')": [
+  "require('a')": [
     ["\nlocal a = 1 // 2", "Write Lua 5.1"],
     ["do local a end\nlocal b = a", "a is an unknown global"],
     ["local arg local function f(...)\nreturn arg end", "arg is an unknown global"],
     ["\nmath.max = nil", "changes the global math"],
-    ["\nlocal a = ...", "no file returns a"],
-    ["local a\nlocal b = ...", "one list of inputs"],
-    ["\nreturn 1", "only its own variables"],
+    ["\nlocal a = ...", "has no arguments"],
+    ["\nlocal C = require('c')", "c.lua is missing"],
+    ["local B = require('b')\ntype(B.other)", "b.lua has no field other"],
+    ["local B = require('b')\ntype(B)", "B is no table"],
+    ["\nreturn 1", "only its module"],
     ["\nif KEYS then return end", "cannot return early"],
-    ["\nlocal late return late", "also an output at b.lua:1"],
-    ["local late = ...\nlate[1] = 1", "late does not exist yet"],
+    ["local B = require('b')\nB.late[1] = 1", "late does not exist yet"],
     [`${F}\nif f() then end`, "cannot inline f here"],
     [`${F}\npcall(f)`, "cannot inline f here"],
     [`\n${F} f = nil`, "cannot inline a function here"],
@@ -71,7 +73,7 @@ const REJECTED: Record<string, [code: string, message: string][]> = {
     ["\nlocal function f(...) end f()", "function with `...`"],
     ["local function f() repeat\nreturn until true end f()", "`return` in a loop"],
     [`\nlocal ${names(201)} = unpack(KEYS) type(v200)`, "over 200 variables"],
-    ["\nlink('b')", "link cannot stand here"],
+    ["\ndo require('b') end", "require cannot stand here"],
     ["\nplainLimit()", "cannot expand"],
     [`${KIND} ${PLAIN}\ntype(kind)`, "kind is no table"],
     [`${KIND} ${PLAIN}\nkind.arity = 1`, "kind is no table"],
@@ -79,11 +81,11 @@ const REJECTED: Record<string, [code: string, message: string][]> = {
     [`local function k() return {\nt = {} } end ${PLAIN}`, "cannot read the member t"],
     [`local function k()\nreturn {} end ${PLAIN}`, "needs `create` and `arity`"],
   ],
-  "local f = linkOthers() f()": [
-    [`${F}\ntype(1) return f`, "only declarations"],
-    [`${F}\nlocal a = f() return f`, "f is not defined yet"],
+  "do local A = require('a') A.f() end": [
+    [`${MODULE}\ntype(1) return A`, "only declarations"],
+    [`${MODULE}\nlocal a = A.f() return A`, "f is not defined yet"],
     [
-      `\nlocal ${names(61)} = unpack(KEYS) local function f() return ${names(61)} end return f`,
+      `local A = {}\nlocal ${names(61)} = unpack(KEYS) function A.f() return ${names(61)} end return A`,
       "over 60 variables",
     ],
   ],
@@ -92,7 +94,11 @@ const REJECTED: Record<string, [code: string, message: string][]> = {
 for (const [main, cases] of Object.entries(REJECTED)) {
   test(`${main}: unsupported Lua is rejected with its file, its line and a remedy`, () => {
     for (const [code, part] of cases) {
-      const files = { "main.lua": main, "b.lua": "local late = {} return late", "a.lua": code };
+      const files = {
+        "main.lua": main,
+        "b.lua": "local B = {} B.late = {} return B",
+        "a.lua": code,
+      };
       const matches = ({ message }: Error) =>
         /^a\.lua:2: .+\. [A-Z].+\.$/.test(message) && message.includes(part);
       assert.throws(() => link(files, "main.lua"), matches, code);
@@ -100,9 +106,15 @@ for (const [main, cases] of Object.entries(REJECTED)) {
   });
 }
 
-test("main.lua must name a file and its outputs correctly", () => {
-  const linkWith = (main: string) => () =>
-    link({ "main.lua": main, "a.lua": "local x, y return x, y" }, "main.lua");
-  assert.throws(linkWith("link('b')"), /main.lua:1: b.lua is missing/);
-  assert.throws(linkWith("local y = link('a')"), /main.lua:1: y is not output 1 of a.lua/);
+test("the files that require a module share its fields", () => {
+  const files = {
+    "main.lua": "local A = require('a') local B = require('deep/b') B.add() return A.count",
+    "a.lua": "local A = {} A.count = #KEYS return A",
+    "deep/b.lua":
+      "local A = require('a') local B = {} function B.add() A.count = A.count + 1 end return B",
+  };
+  assert.equal(
+    link(files, "main.lua").text,
+    "local count = #KEYS\ncount = count + 1\nreturn count",
+  );
 });

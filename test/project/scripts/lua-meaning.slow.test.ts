@@ -57,6 +57,15 @@ const PROGRAMS: Record<string, Program> = {
     `local a = { 1 } local b = { 2 } local c = { 3, [1] = 4 } local d = { a } f(a, 1) f(b, #KEYS + 1) f(c, 1)
      local e = { 5 } f(e, 1) return d[1][2], b[2], c[2], unpack(e, 1, 3)`,
   ],
+  "formulas in expressions": [
+    "local n = #KEYS local function twice(x) return x + x end local function f(a, b) return twice(a) - b * n end",
+    "local a = 2 n = n + 3 return f(a - 1, a + 1) * 2, not f(n, 1), (f(f(1, 2), 3))",
+  ],
+  "a function that returns a table or nil": [
+    "local function f(x) if x == 1 then return nil elseif x == 2 then return { b = x } end return { a = x, b = 0 } end",
+    `local s = '' for i = 1, 3 do local t = f(i) if not t then t = { a = 'a' } end t = { a = t.b, b = t.a }
+     if t then s = s .. tostring(t.a) .. tostring(t.b) end end return s`,
+  ],
   "loops around a call and in a function": [
     "local function f(x) while true do x = x + 1 if true then break end x = 0 end if x > 2 then return x end end",
     "local n = 0 repeat local old = n local a = f(n) n = n + 1 until a and old > 3 return n",
@@ -130,8 +139,8 @@ const firstStage = (code: string): string => link({ "main.lua": code }, "main.lu
 
 function secondStage([declarations, statements]: Program): string {
   const files = {
-    "main.lua": "local run = linkOthers() return run()",
-    "other.lua": `${declarations}\nlocal function run() ${statements} end return run`,
+    "main.lua": "do local Other = require('other') return Other.run() end",
+    "other.lua": `local Other = {} ${declarations}\nfunction Other.run() ${statements} end return Other`,
   };
   return link(files, "main.lua").text;
 }

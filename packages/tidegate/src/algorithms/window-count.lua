@@ -1,25 +1,35 @@
--- The count of a window in Redis. Twin of window-count.ts.
+-- The operations that fixed, sliding and calendar windows share in Redis. Twin of window-count.ts.
+-- They are members of those algorithms (stores/redis/lua/algorithms.lua), so each receives a limit that it ignores.
 
-local max, min = ...
+local WindowCount = {}
 
--- The most units that a window or a log counts.
-local MAX_COUNT = 4e15
+-- The state of every window begins with these two numbers.
+local START = 1 -- the instant at which the window started
+local COUNT = 2 -- the units taken in it
+WindowCount.START = START
+WindowCount.COUNT = COUNT
 
-local function chargeCount(_, s, at, units)
-  s[at + 1] = max(s[at + 1], min(s[at + 1] + units, MAX_COUNT))
+-- The most units that a window or a log counts. Debts stop here, so that the numbers stay exact.
+WindowCount.MAX_COUNT = 4e15
+
+function WindowCount.consumed(_limit, state)
+  return state[COUNT]
 end
 
-local function giveCount(_, s, at, units, takenAt)
-  if takenAt >= s[at] then
-    s[at + 1] = max(s[at + 1] - units, 0)
+function WindowCount.take(_limit, state, units)
+  state[COUNT] = state[COUNT] + units
+end
+
+function WindowCount.charge(_limit, state, units)
+  local capped = math.min(state[COUNT] + units, WindowCount.MAX_COUNT)
+  state[COUNT] = math.max(state[COUNT], capped)
+end
+
+-- Units that were taken in an earlier window have returned already.
+function WindowCount.give(_limit, state, units, takenAt)
+  if takenAt >= state[START] then
+    state[COUNT] = math.max(state[COUNT] - units, 0)
   end
 end
 
-local function takeCount(_, s, at, units)
-  s[at + 1] = s[at + 1] + units
-end
-local function countOf(_, s, at)
-  return s[at + 1]
-end
-
-return MAX_COUNT, chargeCount, giveCount, takeCount, countOf
+return WindowCount

@@ -1,48 +1,68 @@
--- The fixed window in Redis. Twin of arithmetic.ts.
+-- The fixed window in Redis: at most `capacity` units in each window. Twin of arithmetic.ts.
+-- stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
 
-local now, NEVER, chargeCount, giveCount, takeCount, countOf = ...
+local Call = require('call')
+local Numbers = require('numbers')
+local WindowCount = require('window-count')
 
-local function fixedWindow()
+local FixedWindow = {}
+
+local now = Call.now
+
+-- The state: the start of the window, and the units taken in it.
+local START, COUNT = WindowCount.START, WindowCount.COUNT
+
+-- Windows start at multiples of `gridUs`. That is 1 if the first request of a key starts its window, and false if the
+-- windows are aligned to the clock.
+local function create(capacity, windowUs, gridUs)
+  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = gridUs or windowUs }
+end
+
+local function parseRule(rule, numbersIn)
+  return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
+end
+
+-- After a step back of the clock, the stored window may be ahead. If it is at most one length ahead, it stays, so that
+-- jitter at a boundary allows nothing twice. If it is farther ahead, its count moves to the current window.
+local function advance(limit, state)
+  if now - state[START] >= limit.windowUs then
+    state[COUNT] = 0
+  end
+  if state[COUNT] == 0 or state[START] - now > limit.windowUs then
+    state[START] = now - now % limit.gridUs
+  end
+end
+
+local function wait(limit, state, cost)
+  if cost > limit.capacity then
+    return Numbers.NEVER
+  end
+  if cost == 0 or state[COUNT] + cost <= limit.capacity then
+    return 0
+  end
+  return state[START] + limit.windowUs - now
+end
+
+local function unusedFrom(limit, state)
+  return state[COUNT] > 0 and state[START] + limit.windowUs or 0
+end
+
+function FixedWindow.define()
   return {
     width = 2,
+    mark = START,
+    hasPeriods = true,
     arity = 3,
-    period = 1,
-    -- `grid` is 1 if a key's first request starts its window.
-    create = function(capacity, window, grid)
-      if not grid then
-        grid = window
-      end
-      return { kind = 'fw', capacity = capacity, window = window, grid = grid }
-    end,
-    decode = function(rule, numbersIn)
-      return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
-    end,
-    advance = function(limit, s, at)
-      local start, window = s[at], limit.window
-      if now - start >= window then
-        s[at + 1] = 0
-      end
-      if s[at + 1] == 0 or start - now > window then
-        s[at] = now - now % limit.grid
-      end
-    end,
-    wait = function(limit, s, at, cost)
-      if cost > limit.capacity then
-        return NEVER
-      end
-      if cost == 0 or s[at + 1] + cost <= limit.capacity then
-        return 0
-      end
-      return s[at] + limit.window - now
-    end,
-    take = takeCount,
-    charge = chargeCount,
-    give = giveCount,
-    consumed = countOf,
-    unusedFrom = function(limit, s, at)
-      return s[at + 1] > 0 and s[at] + limit.window or 0
-    end,
+    create = create,
+    parseRule = parseRule,
+    advance = advance,
+    wait = wait,
+    take = WindowCount.take,
+    charge = WindowCount.charge,
+    give = WindowCount.give,
+    consumed = WindowCount.consumed,
+    unusedFrom = unusedFrom,
   }
 end
 
-return fixedWindow
+return FixedWindow

@@ -1,157 +1,238 @@
--- The token bucket in Redis, and without limit.isBucket the leaky bucket. Twin of arithmetic.ts.
+-- The token bucket in Redis, as GCRA. The leaky bucket has the same arithmetic. Twin of arithmetic.ts.
+-- stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
+--
+-- A bucket regains `units` every `periodUs`. Its state is the instant at which it is full again. Example: 100 units,
+-- refilled at 10/s. With 30 in use, it is full in 3 s. A cost of 5 makes that 3.5 s. A cost that would make it more
+-- than 10 s is denied.
+--
+-- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds and a part,
+-- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and `partUs`.
 
-local ceil, floor, max, min, now, NEVER = ...
+local Call = require('call')
+local Numbers = require('numbers')
 
+local TokenBucket = {}
+
+local now = Call.now
+
+-- The state. Its second number is ceiling * units + rest. The rest is the part that belongs to FULL_AT. The ceiling is
+-- the most units that were in use when the state was written: the capacity, or more in debt.
+local FULL_AT = 1
+local CEILING_AND_REST = 2
+TokenBucket.FULL_AT = FULL_AT
+
+-- Products above this are not exact in a double.
 local MAX_EXACT = 2 ^ 52
+
+-- The longest time to fill: 100 years.
 local MAX_FILL_US = 36500 * 86400000000
--- Twins of those in leaky-bucket/arithmetic.ts.
+
+-- A waiter whose cost takes less than FAST_US may start LEAD_US before its slot, as in leaky-bucket/arithmetic.ts.
 local FAST_US = 100000
 local LEAD_US = 5000
 
--- Returns the most units in use that a state can hold.
-local function unitsMax(limit)
-  return max(limit.capacity, min(floor(MAX_EXACT / limit.units), floor(MAX_FILL_US / (limit.period / limit.units))))
+local function restOf(limit, state)
+  return state[CEILING_AND_REST] % limit.units
 end
 
-local function consumedOfBucket(limit, s, at)
-  local untilFullUs, rest = s[at] - now, s[at + 1] % limit.units
-  if untilFullUs < 0 then
-    return 0
+-- Returns the time in which `count` units return, as whole microseconds and a part.
+local function refillTime(limit, count)
+  local parts = count * limit.partUs
+  local part = parts % limit.units
+  return count * limit.wholeUs + (parts - part) / limit.units, part
+end
+
+-- Returns the most units in use that a state can hold exactly.
+local function maxUnits(limit)
+  local exact = math.floor(MAX_EXACT / limit.units)
+  local inTime = math.floor(MAX_FILL_US / (limit.periodUs / limit.units))
+  return math.max(limit.capacity, math.min(exact, inTime))
+end
+
+-- `units` is false for one unit, because Redis reads that faster than a number.
+local function create(capacity, periodUs, units)
+  local wholeUs, partUs = periodUs, 0
+  if units then
+    partUs = periodUs % units
+    wholeUs = (periodUs - partUs) / units
+  else
+    units = 1
   end
-  if limit.part == 0 then
-    return ceil(untilFullUs / limit.whole)
-  end
-  -- The fewest units that take this long to return. The estimate may be rounded up, so the search begins below it.
-  local used = max(ceil((untilFullUs + rest / limit.units) / (limit.period / limit.units)) - 4, -1)
-  repeat
-    used = used + 1
-    local product = used * limit.part
-    local usedPart = product % limit.units
-    local usedUs = used * limit.whole + (product - usedPart) / limit.units
-  until usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest)
-  return used
-end
-
-local function takeBucket(limit, s, at, units)
-  if s[at] < now then
-    s[at], s[at + 1] = now, 0
-  end
-  local product = units * limit.part + s[at + 1] % limit.units
-  local part = product % limit.units
-  s[at] = s[at] + units * limit.whole + (product - part) / limit.units
-  s[at + 1] = limit.capacity * limit.units + part
-end
-
--- Takes units, even beyond the capacity. `used` is the number of units in use after that.
-local function overdraw(limit, s, at, units, used)
-  takeBucket(limit, s, at, units)
-  s[at + 1] = s[at + 1] + max(used - limit.capacity, 0) * limit.units
-end
-
--- Returns the units in use, with the fraction of a partly refilled one.
-local function levelOf(limit, s)
-  local tat, ceilingAndRest, units = s[1], s[2], limit.units
-  return min(((tat - now) * units + ceilingAndRest % units) / limit.period, floor(ceilingAndRest / units))
-end
-
--- Sets the units in use of an empty state, up to the capacity.
-local function setLevel(limit, s, at, level)
-  local units = min(ceil(level), limit.capacity)
-  takeBucket(limit, s, at, units)
-  s[at] = s[at] - floor(max(units - level, 0) * limit.period / limit.units + 0.5)
-end
-
--- Returns the us until a waiter may take its slot in a leaky bucket.
-local function waitForSlot(limit, s, at, cost)
-  local delay = s[at] - now + (s[at + 1] % limit.units > 0 and 1 or 0)
-  return max(delay - (cost * limit.whole < FAST_US and LEAD_US or 0), 0)
-end
-
-local function tokenBucket()
   return {
-    width = 2,
-    arity = 3,
-    -- `units` is false for one unit.
-    create = function(capacity, period, units)
-      local part, whole = 0, period
-      if units then
-        part, whole = period % units, (period - period % units) / units
-      else
-        units = 1
-      end
-      return { kind = 'tb', capacity = capacity, period = period, units = units, whole = whole, part = part }
-    end,
-    decode = function(rule, numbersIn)
-      return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
-    end,
-    advance = function(limit, s, at)
-      local untilFullUs = s[at] - now
-      local b, units = s[at + 1], limit.units
-      -- As in `wait`, the first test spares most calls the exact one.
-      if untilFullUs < (b / units - 2) * limit.whole or untilFullUs < 0 then
-        return
-      end
-      local rest = b % units
-      local ceiling = (b - rest) / units
-      local product = ceiling * limit.part
-      local part = product % units
-      local maxUs = ceiling * limit.whole + (product - part) / units
-      if untilFullUs > maxUs or (untilFullUs == maxUs and rest > part) then
-        s[at], s[at + 1] = now + maxUs, ceiling * units + part
-      end
-    end,
-    wait = function(limit, s, at, cost)
-      local spare, untilFullUs = limit.capacity - cost, s[at] - now
-      if spare < 0 then
-        return NEVER
-      end
-      if untilFullUs < spare * limit.whole or cost == 0 then
-        return 0
-      end
-      local product = spare * limit.part
-      local sparePart = product % limit.units
-      local spareUs = spare * limit.whole + (product - sparePart) / limit.units
-      local more = 0
-      if s[at + 1] % limit.units > sparePart then
-        more = 1
-      end
-      local wait = untilFullUs - spareUs + more
-      return wait > 0 and wait or 0
-    end,
-    take = takeBucket,
-    charge = function(limit, s, at, units)
-      local used = consumedOfBucket(limit, s, at)
-      local charged = min(units, min(2 * limit.capacity, unitsMax(limit)) - used)
-      if charged > 0 then
-        overdraw(limit, s, at, charged, used + charged)
-      end
-    end,
-    give = function(limit, s, at, units, mark, isUndone)
-      if not (limit.isBucket or isUndone and mark == s[at] and limit.whole > 0) then
-        return
-      end
-      local given = units <= limit.capacity and units or min(units, unitsMax(limit))
-      local per, before, b = limit.units, s[at], s[at + 1]
-      local product = given * limit.part
-      local part = product % per
-      local whole = given * limit.whole + (product - part) / per
-      if whole >= mark - now then
-        whole, part = mark > now and mark - now or 0, 0
-      end
-      local borrowed = b % per < part and 1 or 0
-      local tat = before - whole - borrowed
-      if tat < now then
-        s[at], s[at + 1] = 0, 0
-        return before > now and before - now + 1 or 0
-      end
-      s[at], s[at + 1] = tat, b + borrowed * per - part
-      return before - tat + (part > 0 and 1 or 0)
-    end,
-    consumed = consumedOfBucket,
-    unusedFrom = function(limit, s, at)
-      return s[at + 1] % limit.units > 0 and s[at] + 1 or s[at]
-    end,
+    kind = 'bucket',
+    capacity = capacity,
+    periodUs = periodUs,
+    units = units,
+    wholeUs = wholeUs,
+    partUs = partUs,
   }
 end
 
-return tokenBucket, levelOf, setLevel, waitForSlot
+local function parseRule(rule, numbersIn)
+  return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
+end
+
+-- A bucket refills without a change of its state. But if more units than the ceiling seem to be in use, the clock was
+-- stepped back. They are then reduced to the ceiling, so that no key is locked out for longer than one refill.
+local function advance(limit, state)
+  local untilFullUs = state[FULL_AT] - now
+
+  -- A rough test, two units below the ceiling, spares most calls the exact one.
+  if untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs or untilFullUs < 0 then
+    return
+  end
+
+  local rest = restOf(limit, state)
+  local ceiling = (state[CEILING_AND_REST] - rest) / limit.units
+  local maxUs, maxPart = refillTime(limit, ceiling)
+  if untilFullUs > maxUs or (untilFullUs == maxUs and rest > maxPart) then
+    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, ceiling * limit.units + maxPart
+  end
+end
+
+local function wait(limit, state, cost)
+  -- The cost fits once no more than `spare` units are in use.
+  local spare, untilFullUs = limit.capacity - cost, state[FULL_AT] - now
+  if spare < 0 then
+    return Numbers.NEVER
+  end
+
+  -- A rough test, without the parts, spares most calls the exact one.
+  if untilFullUs < spare * limit.wholeUs or cost == 0 then
+    return 0
+  end
+
+  local spareUs, sparePart = refillTime(limit, spare)
+  local waitUs = untilFullUs - spareUs + (restOf(limit, state) > sparePart and 1 or 0)
+  return waitUs > 0 and waitUs or 0
+end
+
+local function takeFromBucket(limit, state, count)
+  if state[FULL_AT] < now then
+    state[FULL_AT], state[CEILING_AND_REST] = now, 0
+  end
+
+  local parts = count * limit.partUs + restOf(limit, state)
+  local rest = parts % limit.units
+  state[FULL_AT] = state[FULL_AT] + count * limit.wholeUs + (parts - rest) / limit.units
+  state[CEILING_AND_REST] = limit.capacity * limit.units + rest
+end
+
+-- A partly refilled unit counts as in use.
+local function consumedOfBucket(limit, state)
+  local untilFullUs, rest = state[FULL_AT] - now, restOf(limit, state)
+  if untilFullUs < 0 then
+    return 0
+  end
+  if limit.partUs == 0 then
+    return math.ceil(untilFullUs / limit.wholeUs)
+  end
+
+  -- Search the fewest units that take this long to return. Rounding may have raised the estimate, so begin below it.
+  local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
+  local used = math.max(estimate - 3, 0)
+  while true do
+    local usedUs, usedPart = refillTime(limit, used)
+    if usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest) then
+      return used
+    end
+    used = used + 1
+  end
+end
+
+-- A bucket can go into debt by its capacity. The debt raises its ceiling.
+local function charge(limit, state, count)
+  local used = consumedOfBucket(limit, state)
+  local charged = math.min(count, math.min(2 * limit.capacity, maxUnits(limit)) - used)
+  if charged > 0 then
+    takeFromBucket(limit, state, charged)
+    local debt = math.max(used + charged - limit.capacity, 0)
+    state[CEILING_AND_REST] = state[CEILING_AND_REST] + debt * limit.units
+  end
+end
+
+-- Gives back units that would all have returned by themselves at the instant `mark`, as far as they have not yet.
+-- Returns the time given back, rounded up: units taken later return earlier by this much.
+local function give(limit, state, count, mark, isRollback)
+  -- A leaky bucket takes back only its last slot, of a request that never ran. Later delays rest on all other slots.
+  local isUnusedLastSlot = isRollback and mark == state[FULL_AT] and limit.wholeUs > 0
+  if not (limit.isTokenBucket or isUnusedLastSlot) then
+    return 0
+  end
+
+  local given = count <= limit.capacity and count or math.min(count, maxUnits(limit))
+  local givenUs, givenPart = refillTime(limit, given)
+  if givenUs >= mark - now then
+    givenUs, givenPart = mark > now and mark - now or 0, 0
+  end
+
+  local oldFullAt = state[FULL_AT]
+  local borrowedUs = restOf(limit, state) < givenPart and 1 or 0
+  local fullAt = oldFullAt - givenUs - borrowedUs
+  if fullAt < now then
+    state[FULL_AT], state[CEILING_AND_REST] = 0, 0
+    return oldFullAt > now and oldFullAt - now + 1 or 0
+  end
+
+  state[FULL_AT] = fullAt
+  state[CEILING_AND_REST] = state[CEILING_AND_REST] + borrowedUs * limit.units - givenPart
+  return oldFullAt - fullAt + (givenPart > 0 and 1 or 0)
+end
+
+local function unusedFrom(limit, state)
+  return restOf(limit, state) > 0 and state[FULL_AT] + 1 or state[FULL_AT]
+end
+
+function TokenBucket.define()
+  return {
+    width = 2,
+    mark = FULL_AT,
+    arity = 3,
+    create = create,
+    parseRule = parseRule,
+    advance = advance,
+    wait = wait,
+    take = takeFromBucket,
+    charge = charge,
+    give = give,
+    consumed = consumedOfBucket,
+    unusedFrom = unusedFrom,
+  }
+end
+
+-- Whether a limit of any kind is a bucket whose units return after whole microseconds.
+function TokenBucket.hasNoFractions(limit)
+  return limit.partUs == 0
+end
+
+function TokenBucket.isLeaky(limit)
+  return limit.kind == 'bucket' and not limit.isTokenBucket
+end
+
+-- Returns the time until a waiter may take its slot in a leaky bucket.
+function TokenBucket.waitForSlot(limit, state, cost)
+  local delayUs = state[FULL_AT] - now + (restOf(limit, state) > 0 and 1 or 0)
+  local leadUs = cost * limit.wholeUs < FAST_US and LEAD_US or 0
+  return math.max(delayUs - leadUs, 0)
+end
+
+-- The next two convert a count to another rate or capacity.
+
+-- Returns the units in use, with the fraction of a partly refilled one. The state need not be advanced.
+function TokenBucket.levelOf(limit, state)
+  local level = ((state[FULL_AT] - now) * limit.units + restOf(limit, state)) / limit.periodUs
+  local ceiling = math.floor(state[CEILING_AND_REST] / limit.units)
+  return math.min(level, ceiling)
+end
+
+-- Sets the units in use of an empty state, up to the capacity.
+function TokenBucket.setLevel(limit, state, level)
+  local count = math.min(math.ceil(level), limit.capacity)
+  takeFromBucket(limit, state, count)
+
+  -- If the fraction were rounded up, a bucket whose rates alternate would never refill.
+  local refilled = math.max(count - level, 0)
+  state[FULL_AT] = state[FULL_AT] - math.floor(refilled * limit.periodUs / limit.units + 0.5)
+end
+
+return TokenBucket

@@ -1,38 +1,64 @@
--- The algorithms by their kind, on this server's clock. Each has its Lua in its folder of algorithms/, beside its twin
--- in TypeScript: a differential test keeps the two equal, so change both.
+-- Finds an algorithm by its code. Each has its Lua in its folder of algorithms/, beside its twin in TypeScript.
 --
--- A limit is a table with the numbers of its algorithm. Its state is `width` numbers, in the same order as in
--- TypeScript: s[at], s[at + 1] and so on. limit.entries is the key of a log or of permits. Members of every kind:
---   width                                 count of numbers in the state
---   create(capacity, ...)                 returns a limit, from the `arity` arguments of toLua() in definition.ts
---   decode(rule, numbersIn)               the arguments of `create` after the capacity, if the rule is of this kind
---   advance(limit, s, at)                 brings the state to now
---   wait(limit, s, at, cost)              us until the cost is allowed; NEVER if it is above the capacity
---   take(limit, s, at, units, permit)     takes units that are left
---   charge(limit, s, at, units)           takes units even if none are left; a bucket up to twice its capacity
---   give(limit, s, at, units, mark)       gives back units; a bucket returns by how many us later units return earlier
---   consumed(limit, s, at)                units in use
---   unusedFrom(limit, s, at)              the instant from which the state is as if never used, or any past one
---   find, release, extend(limit, s, at, id)   only of permits: return the units and the end of one; nil if not held
---   mark                                  offset of the number that identifies units just taken; 0 if left out
---   period                                1 if the first number of the state is the start of a period
--- plain-checks.lua lists the plain kinds. The linker inlines their `create`, `advance`, `wait`, `take`, `consumed` and
--- `unusedFrom` there, so these follow the rules for the first stage in scripts/lua/README.md.
+-- An algorithm works on a `limit`, which is a table with its settings, and on the `state` of that limit for one key,
+-- which is a short list of numbers. Its define() returns these members:
+--
+--   width                               the count of numbers in a state. All zeros is the state of an unused key
+--   mark                                the index of the number that identifies the units just taken, for a refund
+--   hasPeriods                          whether a state counts one window, and begins with the start of that window
+--   arity                               the count of the arguments of create()
+--   create(capacity, ...)               returns a limit, from the values of toLua() in the algorithm's definition.ts
+--   parseRule(rule, numbersIn)          returns the arguments of create() after the capacity; nil for another rule
+--   advance(limit, state)               brings the state to now. Call it before the next five
+--   wait(limit, state, cost)            returns the microseconds until the cost is allowed; NEVER above the capacity
+--   take(limit, state, units, permit)   takes units that are left
+--   charge(limit, state, units)         takes units even if none are left
+--   give(limit, state, units, mark)     gives back the units with this mark; NEVER stands for the units taken last
+--   consumed(limit, state)              returns the units in use
+--   unusedFrom(limit, state)            returns the instant from which the state is as if never used, or any past one
+--
+-- plain-key.lua lists the plain algorithms again. The linker inlines their create(), advance(), wait(), take() and
+-- unusedFrom() there, so these must follow the rules for the first stage in scripts/lua/README.md.
 
-local tokenBucket, fixedWindow, slidingWindow, calendarWindow, slidingLog, concurrency = ...
+local CalendarWindow = require('calendar-window/arithmetic')
+local Concurrency = require('concurrency/arithmetic')
+local FixedWindow = require('fixed-window/arithmetic')
+local SlidingLog = require('sliding-log/arithmetic')
+local SlidingWindow = require('sliding-window/arithmetic')
+local TokenBucket = require('token-bucket/arithmetic')
 
-local knownKinds = { tb = nil }
+local Algorithms = {}
 
--- Returns the members of a kind; false for a kind of a later version.
-local function kindOf(name)
-  knownKinds[name] = knownKinds[name]
-    or (name == 'tb' or name == 'lb') and tokenBucket()
-    or name == 'fw' and fixedWindow()
-    or name == 'sw' and slidingWindow()
-    or name == 'cw' and calendarWindow()
-    or name == 'sl' and slidingLog()
-    or name == 'cc' and concurrency()
-  return knownKinds[name]
+-- To define an algorithm takes time, so a call defines only those that it needs.
+local definedByCode = { tb = nil } -- room for one
+
+-- Returns nil for the code of a later version.
+function Algorithms.find(code)
+  if definedByCode[code] then
+    return definedByCode[code]
+  end
+
+  local algorithm
+  if code == 'tb' or code == 'lb' then
+    algorithm = TokenBucket.define()
+  elseif code == 'fw' then
+    algorithm = FixedWindow.define()
+  elseif code == 'sw' then
+    algorithm = SlidingWindow.define()
+  elseif code == 'cw' then
+    algorithm = CalendarWindow.define()
+  elseif code == 'sl' then
+    algorithm = SlidingLog.define()
+  elseif code == 'cc' then
+    algorithm = Concurrency.define()
+  else
+    return nil
+  end
+
+  -- The format of a state, for struct.pack() and struct.unpack().
+  algorithm.format = '<' .. string.rep('d', algorithm.width)
+  definedByCode[code] = algorithm
+  return algorithm
 end
 
-return kindOf
+return Algorithms

@@ -1,101 +1,143 @@
--- The answers of commands that take nothing: the state of keys, a recorded answer, a permit that is held already.
+-- Writes the answers that take nothing: the current states of keys, and the answers to retries.
+--
+-- A retry is a command whose id has a record (records.lua) or a permit already. Its answer is:
+--
+--   status | instant | units of its permit, or 0 | microseconds left for that permit, or 0 | answer for each part
+--
+-- The instant is that of the first answer; for DENIED_BEFORE it is the end of the record. reply.lua has the statuses.
 
--- stylua: ignore
-local now, reply, filled, sub, list, NEVER, policyOf, states, stateOf, peekState, HAS_PERMIT, peek, onPermit, append,
-  readRecord, readPart, unpackNumbers, values = ...
+local Call = require('call')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Metadata = require('metadata')
+local Numbers = require('numbers')
+local PartAnswer = require('part-answer')
+local Permits = require('permits')
+local Policies = require('policies')
+local Records = require('records')
+local Reply = require('reply')
 
--- A part takes three slots in the list: for the part at index i, list[i] is the position of its key in KEYS, and
--- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
+local Answers = {}
 
--- For `hasCosts` of answerStanding().
-local AT_THEIR_COSTS = true
-
-local function push(number)
-  filled = filled + 1
-  reply[filled] = number
-end
-
--- Appends a status and the state of all keys, as a peek at their costs does, or at a cost of 0.
-local function answerStanding(status, first, last, hasCosts)
-  if status then
-    push(status)
+-- Appends the current state of each part's key.
+function Answers.pushStates(parts)
+  for index = 1, #parts do
+    local key = Keys.forPeek(parts[index].position)
+    PartAnswer.push(key, PartAnswer.NO_FLAGS, KeyState.peek(key, 0))
   end
-  for i = first, last, 3 do
-    local state = states[list[i]] or peekState(list[i])
-    append(state, 0, peek(state, hasCosts and list[i + 1] or 0))
+end
+
+-- Like pushStates(), with the waits for the costs of the parts.
+function Answers.pushPeeks(parts)
+  for index = 1, #parts do
+    local key = Keys.forPeek(parts[index].position)
+    PartAnswer.push(key, PartAnswer.NO_FLAGS, KeyState.peek(key, parts[index].cost))
   end
 end
 
--- Appends a status that has further numbers.
-local function pushLongStatus(status, instant, units, ends)
-  push(status)
-  push(instant)
-  push(units or 0)
-  push(units and ends - now or 0)
+-- The answers to checks and to usage have no room for a block, held units or the key's last choice of plan. If there
+-- is any of them, a string before the answer has all three.
+function Answers.pushPrefix(key, heldUnits, choice)
+  local blockedUs = Metadata.blockedFor(key)
+  if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+    Reply.push(string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice)
+  end
 end
 
--- Repeats a recorded answer. It becomes a denial if its units were given back, or if its permit has ended.
--- Returns false if there is no record.
-local function repeatAnswer(number, first, last, permit, asked, hash)
-  local status, recordEnds, _, at, from, to, ownAsked, ownHash = readRecord(number)
-  if not status then
+-- `permit` is optional, and has its `units` and the instant at which it `ends`.
+local function pushRetryStatus(status, instant, permit)
+  Reply.push(status)
+  Reply.push(instant)
+  Reply.push(permit and permit.units or 0)
+  Reply.push(permit and permit.ends - Call.now or 0)
+end
+
+local function firstToEnd(permit, other)
+  return other and (not permit or other.ends < permit.ends) and other or permit
+end
+
+-- Looks for the permit on each key to which the recorded take gave it. Returns the one that ends first, and whether
+-- any key has lost it.
+local function findRecordedPermit(parts, recordedParts, permitId)
+  local first, isLost = nil, false
+  for index = 1, math.min(#parts, #recordedParts) do
+    local position = parts[index].position
+    local hadPermit = PartAnswer.hasFlag(recordedParts[index].flags, PartAnswer.HAS_PERMIT)
+    if hadPermit and Policies.byKey[position].hasPermits then
+      local permit = Permits.find(Keys.forChange(position), permitId)
+      first, isLost = firstToEnd(first, permit), isLost or not permit
+    end
+  end
+  return first, isLost
+end
+
+local function pushRecordedParts(recordedParts)
+  for _, part in ipairs(recordedParts) do
+    for offset = 1, #part.answer, Numbers.BYTES do
+      local number = struct.unpack('<d', part.answer, offset)
+      Reply.push(number)
+    end
+  end
+end
+
+-- Answers a command from its record. Returns false if there is none.
+-- `wanted` is the record as the command describes it, see Records.fromArguments(). `permitId` is optional.
+function Answers.repeatRecorded(parts, wanted, permitId)
+  local record = Records.read(wanted.position)
+  if not record then
     return false
   end
-  if ownAsked ~= asked then
-    push(2)
+  if record.request ~= wanted.request then
+    Reply.push(Reply.REUSED_ID)
     return true
   end
-  local isOver, position, units, ends = status == 'U', from, nil, NEVER
-  for i = first, last, 3 do
-    if position >= to then
-      break
-    end
-    local after, _, _, _, flags = readPart(number, position)
-    position = after
-    if permit ~= '' and flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits then
-      local own, its = onPermit(stateOf(list[i]), 'find', permit)
-      if not own then
-        isOver = true
-      elseif its < ends then
-        units, ends = own, its
-      end
-    end
+
+  local recordedParts = Records.readParts(record)
+  local permit, isPermitLost = nil, false
+  if permitId then
+    permit, isPermitLost = findRecordedPermit(parts, recordedParts, permitId)
   end
-  local isAllowed = not isOver and status ~= 'D'
-  if isOver or ownHash ~= hash then
-    pushLongStatus(isAllowed and 4 or 3, isAllowed and at or recordEnds, isAllowed and units, ends)
-    answerStanding(nil, first, last, sub(asked, 1, 1) ~= '-')
+
+  -- An allowed take turns into a denial once its units were given back, or its permit has ended.
+  local isRevoked = record.status == Records.UNDONE or isPermitLost
+  local isAllowed = not isRevoked and record.status ~= Records.DENIED
+
+  if not isRevoked and record.hash == wanted.hash then
+    pushRetryStatus(isAllowed and Reply.RECORDED_DONE or Reply.RECORDED_DENIAL, record.answeredAt, permit)
+    pushRecordedParts(recordedParts)
     return true
   end
-  pushLongStatus(isAllowed and 7 or 6, at, units, ends)
-  while from < to do
-    local after, _, _, _, _, numbers = readPart(number, from)
-    for offset = numbers, after - 8, 8 do
-      push((unpackNumbers('<d', values[number], offset)))
-    end
-    from = after
+
+  -- The recorded states no longer fit the verdict or the limits, so the current ones take their place.
+  if isAllowed then
+    pushRetryStatus(Reply.DONE_BEFORE, record.answeredAt, permit)
+  else
+    pushRetryStatus(Reply.DENIED_BEFORE, record.ends)
+  end
+  if Records.isRefund(record) then
+    Answers.pushStates(parts)
+  else
+    Answers.pushPeeks(parts)
   end
   return true
 end
 
--- If a part holds the permit already, answers with the one that ends first, and returns true.
-local function answerHeld(first, last, permit)
-  local units, ends = nil, NEVER
-  for i = first, last, 3 do
-    local own, its = nil, nil
-    if policyOf[list[i]].hasPermits then
-      own, its = onPermit(stateOf(list[i]), 'find', permit)
-    end
-    if own and its < ends then
-      units, ends = own, its
+-- Answers a take whose permit a key holds already. Returns false if no key does.
+function Answers.repeatHeld(parts, permitId)
+  local first = nil
+  for _, part in ipairs(parts) do
+    if Policies.byKey[part.position].hasPermits then
+      local permit = Permits.find(Keys.forChange(part.position), permitId)
+      first = firstToEnd(first, permit)
     end
   end
-  if not units then
+  if not first then
     return false
   end
-  pushLongStatus(5, now, units, ends)
-  answerStanding(nil, first, last)
+
+  pushRetryStatus(Reply.HELD_ALREADY, Call.now, first)
+  Answers.pushStates(parts)
   return true
 end
 
-return push, answerStanding, repeatAnswer, answerHeld, AT_THEIR_COSTS
+return Answers

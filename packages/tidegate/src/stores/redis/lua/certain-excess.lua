@@ -1,59 +1,90 @@
--- Decides whether a denial may start a block. Twin of memory/certain-excess.ts, which says how.
+-- Decides whether a denial may start a block. Twin of memory/certain-excess.ts.
+--
+-- A denial that rests on a guess must not, because the caller may be within its limit. There are two such guesses: the
+-- estimates that open reservations hold, and the weighted count of a sliding window. But a flood must still be blocked,
+-- and these guesses may deny all of it. So such denials are added to a tally, and the excess is certain once the tally
+-- alone is above the limit. A tally is an entry in the key's ledger (ledger.lua):
+--
+--   start of its window | total | 0 | end | its name
 
-local pack, unpackNumbers, sub, max, now, ENTRY, ENTRY_SIZE, NO_NAME, HELD_RETRY_US, openLedger, heldOf = ...
+local Call = require('call')
+local Holds = require('holds')
+local Ledger = require('ledger')
+local TokenBucket = require('token-bucket/arithmetic')
+local WindowCount = require('window-count')
 
--- Raises the tally of a clock-aligned window to `minTotal`, adds `amount`, and returns it.
-local function addToTally(state, name, window, minTotal, amount)
-  local ledger, paddedName = openLedger(state), sub(name .. NO_NAME, 1, #NO_NAME)
-  local start, kept, total = now - now % window, '', minTotal
-  for position = 1, #ledger.entries, ENTRY_SIZE do
-    local at, earlier, _, ends, entryName = unpackNumbers(ENTRY, ledger.entries, position)
-    if entryName == paddedName then
-      if at == start and ends == start + window then
-        total = max(total, earlier)
+local CertainExcess = {}
+
+local now = Call.now
+local ENTRY_FORMAT, ENTRY_BYTES, HOLD_NAME = Ledger.ENTRY_FORMAT, Ledger.ENTRY_BYTES, Ledger.HOLD_NAME
+
+-- Raises the tally `step.name` to `step.minTotal`, adds `step.amount`, and returns the total. A tally starts anew in
+-- each window of `step.windowUs` on the clock.
+local function addToTally(key, step)
+  local ledger = Ledger.open(key)
+  local ownName = string.format('%-8s', step.name)
+  local ownStart = now - now % step.windowUs
+  local ownEnd = ownStart + step.windowUs
+
+  local ownTotal, kept = step.minTotal, ''
+  for offset = 1, #ledger.entries, ENTRY_BYTES do
+    local start, total, _, ends, name = struct.unpack(ENTRY_FORMAT, ledger.entries, offset)
+    if name == ownName then
+      if start == ownStart and ends == ownEnd then
+        ownTotal = math.max(ownTotal, total)
       end
-    elseif entryName == NO_NAME or ends > now then
-      kept = kept .. sub(ledger.entries, position, position + ENTRY_SIZE - 1)
+    elseif name == HOLD_NAME or ends > now then
+      kept = kept .. string.sub(ledger.entries, offset, offset + ENTRY_BYTES - 1)
     end
   end
-  ledger.entries = kept .. pack(ENTRY, start, total + amount, 0, start + window, paddedName)
-  ledger.ends = max(ledger.ends, start + window)
-  return total + amount
+
+  ownTotal = ownTotal + step.amount
+  ledger.entries = kept .. struct.pack(ENTRY_FORMAT, ownStart, ownTotal, 0, ownEnd, ownName)
+  ledger.ends = math.max(ledger.ends, ownEnd)
+  return ownTotal
 end
 
-local function recordAtLimit(state, i, cost)
-  local limit, kind, s, at = state.limits[i], state.policy.kinds[i], state.s, state.policy.ats[i]
-  if limit.kind == 'cc' or limit.kind == 'tb' and not limit.isBucket then
-    return true
+-- Returns the step for addToTally() if the denial by a limit rests on a guess; nil if it is certain.
+local function findDoubt(key, index, cost)
+  local limit, state = key.limits[index], key.states[index]
+
+  -- The permits in use and the slots of a queue are no estimates.
+  if limit.kind == 'concurrency' or TokenBucket.isLeaky(limit) then
+    return nil
   end
-  local held = 0
-  heldOf(state, function(instant, units)
-    if not kind.period or instant >= s[at] then
-      held = held + units
-    end
-  end)
-  if held > 0 and kind.consumed(limit, s, at) - held + cost <= limit.capacity then
-    return addToTally(state, 'held' .. (i - 1), HELD_RETRY_US, 0, 1) > limit.capacity
+
+  local held = Holds.heldUnits(key, limit.algorithm.hasPeriods and state[WindowCount.START])
+  if held > 0 and limit.algorithm.consumed(limit, state) - held + cost <= limit.capacity then
+    -- The denied cost may be an estimate too, so this tally counts requests.
+    return { name = 'held' .. (index - 1), windowUs = Holds.RETRY_US, minTotal = 0, amount = 1 }
   end
-  if limit.kind ~= 'sw' then
-    return true
+
+  if limit.kind ~= 'sliding-window' then
+    return nil
   end
-  local spent = max(s[at + 1] - held, 0)
+  local spent = math.max(state[WindowCount.COUNT] - held, 0)
   if spent + cost > limit.capacity then
-    return true
+    return nil
   end
-  return addToTally(state, 'sent' .. (i - 1), limit.window, spent, cost) > limit.capacity
+
+  -- This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
+  -- may be the retry of a denied one, and must not count twice.
+  return { name = 'sent' .. (index - 1), windowUs = limit.windowUs, minTotal = spent, amount = cost }
 end
 
--- Returns whether a cost has certainly exceeded a limit. `waits` has the waits above 0 by limit.
-local function recordDenial(state, cost, waits)
+-- Tallies a denied cost, and returns whether it has certainly exceeded a limit. `waits` has the waits above 0 by limit.
+function CertainExcess.recordDenial(key, cost, waits)
   local isCertain = false
-  for i, limit in ipairs(state.limits) do
-    if waits[i] and not limit.soft and recordAtLimit(state, i, cost) then
-      isCertain = true
+  for index, limit in ipairs(key.limits) do
+    if waits[index] and not limit.isSoft then
+      local doubt = findDoubt(key, index, cost)
+      local total = doubt and addToTally(key, doubt)
+      if not doubt or total > limit.capacity then
+        isCertain = true
+      end
     end
   end
   return isCertain
 end
 
-return recordDenial
+return CertainExcess

@@ -1,79 +1,99 @@
--- Holds: the units of a key that reservations hold. Twin of algorithms/state/holds.ts.
+-- Holds: the units of a key that open reservations hold, and that may still come back. Twin of
+-- algorithms/state/holds.ts.
+--
+-- Reservations that began in the same period and end at about the same time share one hold, so a key needs no list of
+-- its reservations. Each hold is an entry in the key's ledger, which also has entries of other names (ledger.lua):
+--
+--   start of its period | 0 | units | end | HOLD_NAME
 
-local pack, unpackNumbers, sub, LARGEST, now, ENTRY, ENTRY_SIZE, NO_NAME = ...
+local Call = require('call')
+local Ledger = require('ledger')
+local Numbers = require('numbers')
+local WindowCount = require('window-count')
 
--- Maximum number of holds of a key. The units of further ones count as spent.
+local Holds = {}
+
+local now = Call.now
+local ENTRY_FORMAT, ENTRY_BYTES, HOLD_NAME = Ledger.ENTRY_FORMAT, Ledger.ENTRY_BYTES, Ledger.HOLD_NAME
+
+-- The most holds of one key. The units of further ones count as spent.
 local MAX_HOLDS = 128
--- Time to retry for a request that lacks only held units, in microseconds.
-local HELD_RETRY_US = 1000000
 
--- Returns the end and the last reset of the ledger at `offset` of a value, and the first and last position of its
--- entries; nil if it has refunds or is malformed. See ledger.lua.
-local function locateEntries(value, offset)
-  if not value or #value < offset then
-    return 0, 0, 1, 0
-  end
-  if #value < offset + 23 then
-    return nil
-  end
-  local ends, resetAt, count = unpackNumbers('<ddd', value, offset)
-  local isRead = count >= 0 and count % 1 == 0 and ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST
-  if not (isRead and offset + 23 + ENTRY_SIZE * count == #value) then
-    return nil
-  end
-  if ends <= now then
-    return ends, 0, 1, 0
-  end
-  return ends, resetAt, offset + 24, #value
-end
+-- The time to retry for a request that lacks only held units.
+Holds.RETRY_US = 1000000
 
--- Adds units to the hold of a reservation that ends at `ends`, among the entries in value[first..last]; below 0,
--- removes them. Returns the new entries, and whether that hold is among them.
-local function withHold(value, first, last, since, ends, ttlUs, units)
-  local kept, others, total, holdEnd = '', 0, units, ends + -ends % ttlUs
-  for position = first, last, ENTRY_SIZE do
-    local at, _, held, entryEnd, name = unpackNumbers(ENTRY, value, position)
-    local isHold = name == NO_NAME
-    if isHold and entryEnd == holdEnd and at == since then
-      total = total + held
-    elseif not isHold or entryEnd > now then
-      kept = kept .. sub(value, position, position + ENTRY_SIZE - 1)
-      if isHold then
-        others = others + 1
-      end
+-- Adds units to the hold of a reservation, or removes them if they are below 0. It also drops the holds that have
+-- ended. Returns the new entries, and whether that hold is among them.
+-- `reservation` has the `periodStart` of its units, the instant at which it `ends`, and its `ttlUs`.
+function Holds.change(entries, reservation, addedUnits)
+  -- Rounded up to a multiple of the ttl, so that reservations share their hold.
+  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+  local ownUnits, kept, otherHolds = addedUnits, '', 0
+
+  for offset = 1, #entries, ENTRY_BYTES do
+    local periodStart, _, units, ends, name = struct.unpack(ENTRY_FORMAT, entries, offset)
+    local isHold = name == HOLD_NAME
+    if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+      ownUnits = ownUnits + units
+    elseif not isHold or ends > now then
+      kept = kept .. string.sub(entries, offset, offset + ENTRY_BYTES - 1)
+      otherHolds = otherHolds + (isHold and 1 or 0)
     end
   end
-  if total <= 0 or others >= MAX_HOLDS then
+
+  if ownUnits <= 0 or otherHolds >= MAX_HOLDS then
     return kept, false
   end
-  return kept .. pack(ENTRY, since, 0, total, holdEnd, NO_NAME), true
+  return kept .. struct.pack(ENTRY_FORMAT, reservation.periodStart, 0, ownUnits, ownEnd, HOLD_NAME), true
 end
 
--- Returns the units of a key that are held. Calls `each`, if there is one, with the instant and the units of each hold.
-local function heldOf(state, each)
-  local entries, total = state.ledger and state.ledger.entries or '', 0
-  for position = 1, #entries, ENTRY_SIZE do
-    local at, _, held, ends, name = unpackNumbers(ENTRY, entries, position)
-    if name == NO_NAME and ends > now and held > 0 and held < LARGEST then
-      total = total + held
-      if each then
-        each(at, held)
-      end
+-- Like change(), for the ledger of a key. That then lasts at least as long as the reservation.
+function Holds.changeKey(key, reservation, addedUnits)
+  local ledger = key.ledger or Ledger.open(key)
+  local entries, isHeld = Holds.change(ledger.entries, reservation, addedUnits)
+  ledger.entries = entries
+  if isHeld and reservation.ends > ledger.ends then
+    ledger.ends = reservation.ends
+  end
+end
+
+-- Returns the holds of a key that have not ended, each with its `periodStart` and its `units`.
+function Holds.list(key)
+  local entries, holds = key.ledger and key.ledger.entries or '', {}
+  for offset = 1, #entries, ENTRY_BYTES do
+    local periodStart, _, units, ends, name = struct.unpack(ENTRY_FORMAT, entries, offset)
+    if name == HOLD_NAME and ends > now and units > 0 and units < Numbers.LARGEST then
+      holds[#holds + 1] = { periodStart = periodStart, units = units }
+    end
+  end
+  return holds
+end
+
+-- Returns the held units of a key. `since` is optional, and leaves out the periods that started before it.
+function Holds.heldUnits(key, since)
+  if not key.ledger then
+    return 0
+  end
+
+  local total = 0
+  for _, hold in ipairs(Holds.list(key)) do
+    if not since or hold.periodStart >= since then
+      total = total + hold.units
     end
   end
   return total
 end
 
--- Returns the start of a key's newest period, or 0.
-local function latestStart(state)
-  local latest, kinds = 0, state.policy.kinds
-  for i = 1, #kinds do
-    local start = state.s[state.policy.ats[i]]
-    if kinds[i].period and start > latest then
+-- Returns the start of a key's newest fixed or calendar window, or 0. That is the period of the units taken now.
+function Holds.latestStart(key)
+  local latest, limits = 0, key.policy.limits
+  for index = 1, #limits do
+    local start = limits[index].algorithm.hasPeriods and key.states[index][WindowCount.START]
+    if start and start > latest then
       latest = start
     end
   end
   return latest
 end
 
-return locateEntries, withHold, heldOf, latestStart, HELD_RETRY_US
+return Holds

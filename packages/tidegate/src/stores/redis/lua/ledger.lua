@@ -1,63 +1,139 @@
--- The ledger of a key: its last reset, its holds (holds.lua), its tallies (certain-excess.lua) and its refunds
--- (refunds.lua). It follows the numbers in the key's value, and most keys have none.
+-- The ledger of a key: its last reset, the units that reservations hold (holds.lua), its tallies of doubtful denials
+-- (certain-excess.lua), and the refunds to its token buckets (refunds.lua). Twin of memory/key-ledgers.ts.
 --
--- Format: three doubles: the end of the ledger, the instant of the last reset, and the number of entries. Each entry
--- has four doubles and eight characters:
---   a hold    start of its period, 0,     units, end, NO_NAME
---   a tally   start of its window, total, 0,     end, its name
--- Then, if there are refunds, the id of the rules that they belong to and the refunds of all limits.
+-- Most keys have no ledger. It follows the states in the key's value, and all its numbers are doubles:
+--
+--   head      end of the ledger | instant of the last reset | number of entries
+--   a hold    start of its period | 0     | units | end | eight spaces
+--   a tally   start of its window | total | 0     | end | its name, in eight characters
+--   then      the refunds, if there are any
+--
+-- In memory it is { ends, resetAt, entries, refunds }. The entries stay one string.
 
-local unpackNumbers, sub, LARGEST, now, readRefunds, withHold = ...
+local Call = require('call')
+local Numbers = require('numbers')
+local Refunds = require('refunds')
 
--- The format of an entry, and its bytes.
-local ENTRY = '<ddddc8'
-local ENTRY_SIZE = 40
-local NO_NAME = '        '
+local Ledger = {}
 
--- Reads the ledger that follows the numbers of a state at `position`, unless it has ended. Returns its end; 0 if it is
--- malformed.
-local function loadLedger(state, position)
-  local value, from = state.value, position + 24
-  if from > #value + 1 or (#value - position) % 8 ~= 7 then
-    return 0
+local now = Call.now
+
+local HEAD_FORMAT = '<ddd'
+local HEAD_BYTES = 3 * Numbers.BYTES
+
+Ledger.ENTRY_FORMAT = '<ddddc8'
+Ledger.ENTRY_BYTES = 4 * Numbers.BYTES + 8
+Ledger.HOLD_NAME = '        '
+
+-- In these functions, `offset` is the first byte of the ledger in a key's value.
+
+local function hasValidSize(value, offset)
+  return #value >= offset + (HEAD_BYTES - 1) and (#value - offset + 1) % Numbers.BYTES == 0
+end
+
+-- Whether anything follows the head.
+function Ledger.hasBody(value, offset)
+  return #value >= offset + HEAD_BYTES
+end
+
+-- Returns only the end of a ledger, unchecked; false if no ledger has this size.
+function Ledger.readEnd(value, offset)
+  return hasValidSize(value, offset) and struct.unpack('<d', value, offset)
+end
+
+-- Returns the end of a ledger, its last reset, and the offset after its entries; nil if it is malformed.
+local function readHead(value, offset)
+  if not hasValidSize(value, offset) then
+    return nil
   end
-  local ends, resetAt, count = unpackNumbers('<ddd', value, position)
-  local to = from + ENTRY_SIZE * count
-  if not (ends >= 0 and ends < LARGEST and resetAt >= 0 and resetAt < LARGEST) then
-    return 0
+
+  local ends, resetAt, count = struct.unpack(HEAD_FORMAT, value, offset)
+  local refundsAt = offset + HEAD_BYTES + Ledger.ENTRY_BYTES * count
+  local hasValidCount = count >= 0 and count % 1 == 0 and refundsAt <= #value + 1
+  if not (hasValidCount and Numbers.isInRange(ends) and Numbers.isInRange(resetAt)) then
+    return nil
   end
-  if not (count >= 0 and count % 1 == 0 and to <= #value + 1) then
-    return 0
+  return ends, resetAt, refundsAt
+end
+
+-- For the first stage: returns the end, the last reset and the entries of a ledger, which may be missing.
+-- Returns nil if it has refunds or is malformed.
+function Ledger.readWithoutRefunds(value, offset)
+  if not value or #value < offset then
+    return 0, 0, ''
+  end
+
+  local ends, resetAt, refundsAt = readHead(value, offset)
+  if not ends or refundsAt <= #value then
+    return nil
   end
   if ends <= now then
-    -- It stays as it is, as in plain-checks.lua: the clock may step back.
-    state.ended = sub(value, position)
+    return ends, 0, ''
+  end
+  return ends, resetAt, string.sub(value, offset + HEAD_BYTES)
+end
+
+-- Sets `key.ledger` from the key's value, unless the ledger has ended. Returns its end; 0 if it is malformed.
+function Ledger.load(key, offset)
+  local value = key.value
+  local ends, resetAt, refundsAt = readHead(value, offset)
+  if not ends then
+    return 0
+  end
+
+  if ends <= now then
+    -- It is written back unchanged, as in the first stage, because the clock may step back.
+    key.endedLedger = string.sub(value, offset)
     return ends
   end
-  local entries = from < to and sub(value, from, to - 1) or ''
-  -- The refunds stay a string until openLedger() is called.
-  state.ledger = { ends = ends, resetAt = resetAt, entries = entries, refunds = to <= #value and sub(value, to) }
+
+  key.ledger = {
+    ends = ends,
+    resetAt = resetAt,
+    entries = string.sub(value, offset + HEAD_BYTES, refundsAt - 1),
+    -- Few commands need the refunds, so they stay a string until open() is called.
+    refunds = refundsAt <= #value and string.sub(value, refundsAt),
+  }
   return ends
 end
 
--- Returns the ledger of a key, to change it. If there is none, creates one.
-local function openLedger(state)
-  local ledger = state.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
+-- Returns the ledger of a key with its refunds decoded, to change it. If the key has none, creates one.
+function Ledger.open(key)
+  local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
   if ledger.refunds and type(ledger.refunds) == 'string' then
-    ledger.refunds = readRefunds(state, ledger.refunds)
+    ledger.refunds = Refunds.decode(key, ledger.refunds)
   end
-  state.ledger = ledger
+  key.ledger = ledger
   return ledger
 end
 
--- Like withHold(), for the state of a key.
-local function changeHold(state, since, ends, ttlUs, units)
-  local ledger = state.ledger or openLedger(state)
-  local entries, isAdded = withHold(ledger.entries, 1, #ledger.entries, since, ends, ttlUs, units)
-  ledger.entries = entries
-  if isAdded and ends > ledger.ends then
-    ledger.ends = ends
+-- Keeps the refunds of a key for as long as a new receipt may be used. Returns the refunds so far, if there are any.
+function Ledger.keepRefunds(key, receiptUs)
+  if not key.policy.hasTokenBucket then
+    return nil
   end
+
+  local ledger = Ledger.open(key)
+  if now + receiptUs > ledger.ends then
+    ledger.ends = now + receiptUs
+  end
+  return ledger.refunds
 end
 
-return ENTRY, ENTRY_SIZE, NO_NAME, loadLedger, openLedger, changeHold
+function Ledger.encodeHead(ends, resetAt, entries)
+  return struct.pack(HEAD_FORMAT, ends, resetAt, #entries / Ledger.ENTRY_BYTES)
+end
+
+-- Returns the stored form of a key's ledger.
+function Ledger.encode(key)
+  local ledger = key.ledger
+  local refunds = ledger.refunds
+  if refunds and type(refunds) ~= 'string' then
+    refunds = Refunds.encode(refunds, key.policy)
+  end
+
+  local head = Ledger.encodeHead(ledger.ends, ledger.resetAt, ledger.entries)
+  return head .. ledger.entries .. (refunds or '')
+end
+
+return Ledger

@@ -1,34 +1,50 @@
 -- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/memory-keys.ts.
+--
+-- The level of a limit is its units in use, without those that open reservations hold. The client compares the levels
+-- before and after a command, to find the thresholds that it has crossed. They follow the answer to the command:
+--
+--   "!" | the level of each limit of each such key before | the same after
 
-local max, policyOf, peekState, peek, heldOf, push = ...
+local Holds = require('holds')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Policies = require('policies')
+local Reply = require('reply')
+local WindowCount = require('window-count')
 
--- Appends the levels of a key to a list, or to a new one, and returns it; nil if there are none so far.
-local function addLevels(levels, position)
-  if not policyOf[position].isWatched then
-    return levels
-  end
-  local state = peekState(position)
-  peek(state, 0)
-  levels = levels or {}
-  for i, limit in ipairs(state.limits) do
-    local at, kind = state.policy.ats[i], state.policy.kinds[i]
-    local since, used = kind.period and state.s[at] or 0, kind.consumed(limit, state.s, at)
-    heldOf(state, function(instant, held)
-      if instant >= since then
-        used = used - held
+local Levels = {}
+
+local function levelOf(key, limit, state)
+  -- Units that were held in an earlier window are no longer in this one's count.
+  local since = limit.algorithm.hasPeriods and state[WindowCount.START] or 0
+  return math.max(limit.algorithm.consumed(limit, state) - Holds.heldUnits(key, since), 0)
+end
+
+-- Returns the levels of a command's keys in one list; nil if none of them has thresholds.
+function Levels.ofParts(parts)
+  local levels = nil
+  for _, part in ipairs(parts) do
+    if Policies.byKey[part.position].hasThresholds then
+      local key = Keys.forPeek(part.position)
+      KeyState.peek(key, 0) -- advances it to now
+
+      levels = levels or {}
+      for index, limit in ipairs(key.limits) do
+        levels[#levels + 1] = levelOf(key, limit, key.states[index])
       end
-    end)
-    levels[#levels + 1] = max(used, 0)
+    end
   end
   return levels
 end
 
--- Appends levels to the reply: those before a command, and then those after it.
-local function pushLevels(levels)
-  push('!')
-  for _, level in ipairs(levels) do
-    push(level)
+function Levels.push(before, after)
+  Reply.push('!')
+  for _, level in ipairs(before) do
+    Reply.push(level)
+  end
+  for _, level in ipairs(after) do
+    Reply.push(level)
   end
 end
 
-return addLevels, pushLevels
+return Levels

@@ -1,128 +1,152 @@
--- The metadata of a key: the choice of its last charge, its block, and the counts of limits that are not in force. Twin
--- of algorithms/state/metadata.ts.
+-- The metadata of a key, which most keys do not have. Twin of algorithms/state/metadata.ts. It has these fields:
 --
--- A value with a block or inactive counts begins with "!", so plain-checks.lua skips it. Then follow doubles: the
--- end of the block, its whole length, the end of all inactive counts, and the length of their text. That text has the
--- three numbers of the merged count, the ids of the inactive counts with ";" between them, "|", and their numbers.
--- It is read only if the limits change.
--- The choice and "@" come last, before the rules.
+--   choice                   the plan, or the list of limits, under which the key was last charged; or ''
+--   blockedUntil, blockUs    the end of its block, and the whole length of that block; or 0
+--   inactive, merged         the counts of limits that the key had earlier (counts.lua), once they are loaded
+--   inactiveText             their stored form. It is decoded only if the limits change
+--   inactiveUntil            when they have all expired; or 0
+--
+-- It is stored at the start of the key's value. Only a key with a block or inactive counts has the piece from "!" on,
+-- which also keeps the first stage away from it. Numbers are doubles.
+--
+--   "!" | blockedUntil | blockUs | inactiveUntil | bytes of inactiveText | inactiveText | optional "choice@" | rules
+--   inactiveText:   merged.units | merged.from | merged.ends | the inactive counts
 
-local min, pack, match, sub, now, parseLimit, readNumbers = ...
+local Call = require('call')
+local Counts = require('counts')
+local Numbers = require('numbers')
 
--- Bytes before the text of the inactive counts.
-local METADATA_SIZE = 33
+local Metadata = {}
 
--- Keys without metadata share this, and keys with only a choice that of their policy. Change only ownMetadata().
-local NO_METADATA = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
+local now = Call.now
 
-local function ownMetadata(state)
-  if state.metadata.isShared then
-    state.metadata = { choice = state.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, text = '' }
-  end
-  return state.metadata
+local MARKER = '!'
+local HEAD_NUMBERS = 4
+local HEAD_BYTES = 1 + HEAD_NUMBERS * Numbers.BYTES
+local MERGED_NUMBERS = 3
+local MERGED_BYTES = MERGED_NUMBERS * Numbers.BYTES
+
+-- Keys without metadata share this table. Shared metadata must not be changed: call ownMetadata() first.
+Metadata.NONE = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
+
+-- Returns the metadata that the keys of a policy share if they have only its choice.
+function Metadata.forChoice(choice)
+  return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
 end
 
--- Reads the metadata of a state's value, as it is now. Returns the position of its rules; nil if it is malformed.
-local function readMetadata(state)
-  local value, position = state.value, 1
-  if sub(value, 1, 1) == '!' then
-    local head = #value > METADATA_SIZE and readNumbers(4, value, 2)
-    if not head or head[4] % 1 ~= 0 or head[4] > #value then
-      return nil
-    end
-    local metadata = ownMetadata(state)
-    position = METADATA_SIZE + 1 + head[4]
-    if head[1] > now then
-      metadata.blockedUntil, metadata.blockUs = min(head[1], now + head[2]), head[2]
-    end
-    if head[3] > now then
-      metadata.inactiveUntil, metadata.text = head[3], sub(value, METADATA_SIZE + 1, position - 1)
-    end
+local function ownMetadata(key)
+  if key.metadata.isShared then
+    key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' }
   end
-  local choice, after = match(value, '^([^@|]+)@()', position)
-  if choice then
-    ownMetadata(state).choice = choice
-  end
-  return after or position
+  return key.metadata
 end
 
--- Reads limits and their numbers as counts: { id, limit, s }. Also returns the position after them. Returns nil if the
--- text is malformed.
-local function readCounts(text, position, key)
-  local ids, at = match(text, '^([%w,;/_+.=~-]*)|()', position)
-  if not ids then
+-- Reads the piece that begins with the marker. Returns the offset after it; nil if it is malformed.
+local function readMarkedPiece(key)
+  local value = key.value
+  local head = #value > HEAD_BYTES and Numbers.read(value, #MARKER + 1, HEAD_NUMBERS)
+  if not head then
     return nil
   end
-  local counts = {}
-  for id in string.gmatch(ids, '[^;]+') do
-    local limit, i = parseLimit(id), #counts + 1
-    local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
-    if not s then
-      return nil
-    end
-    at = at + 8 * limit.width
-    counts[i] = { id = limit.countId, index = i, limit = limit, s = s }
-    if limit.kind == 'sl' or limit.kind == 'cc' then
-      limit.entries = key .. ':' .. counts[i].id
-    end
+  local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
+  if textBytes % 1 ~= 0 or textBytes > #value then
+    return nil
   end
-  return counts, at
+
+  local metadata = ownMetadata(key)
+  if blockedUntil > now then
+    -- After a step back of the clock, a block lasts no longer than its whole length.
+    metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs
+  end
+  if inactiveUntil > now then
+    metadata.inactiveUntil = inactiveUntil
+    metadata.inactiveText = string.sub(value, HEAD_BYTES + 1, HEAD_BYTES + textBytes)
+  end
+  return HEAD_BYTES + textBytes + 1
 end
 
--- Returns the inactive counts of a key, to change them, and its merged count: { units, from, until }.
-local function loadInactive(state)
-  local metadata = ownMetadata(state)
+-- Sets the metadata of a key from its value, without the parts that have expired. Returns the offset of the value's
+-- rules; nil if it is malformed.
+function Metadata.read(key)
+  local offset = 1
+  if string.sub(key.value, 1, #MARKER) == MARKER then
+    offset = readMarkedPiece(key)
+    if not offset then
+      return nil
+    end
+  end
+
+  local choice, rulesAt = string.match(key.value, '^([^@|]+)@()', offset)
+  if not choice then
+    return offset
+  end
+  ownMetadata(key).choice = choice
+  return rulesAt
+end
+
+-- Returns the inactive counts of a key, to change them, and its merged count.
+function Metadata.loadInactive(key)
+  local metadata = ownMetadata(key)
   if not metadata.inactive then
-    metadata.merged = #metadata.text > 24 and readNumbers(3, metadata.text, 1) or { 0, 0, 0 }
-    metadata.inactive = readCounts(metadata.text, 25, state.key) or {}
+    local text = metadata.inactiveText
+    local merged = #text > MERGED_BYTES and Numbers.read(text, 1, MERGED_NUMBERS) or { 0, 0, 0 }
+    local units, from, ends = unpack(merged)
+    metadata.merged = { units = units, from = from, ends = ends }
+    metadata.inactive = Counts.decode(text, MERGED_BYTES + 1, key.name) or {}
   end
   return metadata.inactive, metadata.merged
 end
 
--- Returns the text before the numbers of a state, and the instant from which it is of no use.
-local function buildHead(state)
-  local metadata, policy = state.metadata, state.policy
-  local ends = metadata.blockedUntil > metadata.inactiveUntil and metadata.blockedUntil or metadata.inactiveUntil
-  if ends == 0 and metadata.choice == policy.choice then
-    return policy.header, 0
+local function encodeInactive(metadata)
+  local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+  if not isLoaded then
+    return metadata.inactiveText
   end
-  local head, text = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|', metadata.text
-  if metadata.inactive and metadata.inactiveUntil > 0 then
-    local ids, numbers = {}, ''
-    for i, count in ipairs(metadata.inactive) do
-      ids[i], numbers = count.limit.text, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
-    end
-    text = pack('<ddd', unpack(metadata.merged)) .. table.concat(ids, ';') .. '|' .. numbers
-  end
-  if ends > 0 then
-    head = '!' .. pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text) .. text .. head
-  end
-  return head, ends
+  local merged = metadata.merged
+  return struct.pack('<ddd', merged.units, merged.from, merged.ends) .. Counts.encode(metadata.inactive)
 end
 
--- Returns the us until a key's block ends; 0 if it is not blocked.
-local function blockedFor(state)
-  local left = state.metadata.blockedUntil - now
-  return left > 0 and left or 0
+-- Returns the text before the states in a key's value, and the instant until which its metadata is needed, or 0.
+function Metadata.encodeHeader(key)
+  local metadata, policy = key.metadata, key.policy
+  local header = policy.header
+  if metadata.choice ~= policy.choice then
+    header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|'
+  end
+  if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then
+    return header, 0
+  end
+
+  local text = encodeInactive(metadata)
+  local head = struct.pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+  return MARKER .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
 end
 
--- Blocks a key, unless its block lasts longer. Without `us`, ends its block.
-local function block(state, us)
-  local metadata = ownMetadata(state)
-  if not us then
-    metadata.blockedUntil, metadata.blockUs = 0, 0
-  elseif now + us > metadata.blockedUntil then
-    metadata.blockedUntil, metadata.blockUs = now + us, us
+-- Returns the microseconds until a key's block ends; 0 if it is not blocked.
+function Metadata.blockedFor(key)
+  return key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+end
+
+-- Blocks a key, unless its present block lasts longer.
+function Metadata.block(key, blockUs)
+  local metadata = ownMetadata(key)
+  if now + blockUs > metadata.blockedUntil then
+    metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs
   end
 end
 
--- Stores the choice of a charge.
-local function choose(state)
-  if state.metadata.isShared then
-    state.metadata = state.policy.metadata
+function Metadata.unblock(key)
+  local metadata = ownMetadata(key)
+  metadata.blockedUntil, metadata.blockUs = 0, 0
+end
+
+-- Remembers that a key was charged under the choice of its policy.
+function Metadata.storeChoice(key)
+  if key.metadata.isShared then
+    key.metadata = key.policy.metadata
   else
-    state.metadata.choice = state.policy.choice
+    key.metadata.choice = key.policy.choice
   end
 end
 
-return NO_METADATA, readMetadata, readCounts, loadInactive, buildHead, blockedFor, block, choose
+return Metadata

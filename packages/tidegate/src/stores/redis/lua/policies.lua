@@ -1,72 +1,142 @@
--- Reads the policies of a call, as the second stage needs them.
+-- Reads the policies of a call from its first argument. protocol/encode-policy.ts writes them.
+--
+-- The policies stand in one flat list, with "" between them. Their keys are in KEYS in the same order.
+--
+--   size | header | limit | limit ... | "block", us | "watch" | checks of a key | checks of the next key ...
+--
+--   size      the number of items before the checks, with this one
+--   header    "choice@rules|", with which the stored values of its keys begin. The choice is the plan, or the list of
+--             limits, that the request has chosen; without one, "choice@" is left out. See rules.lua for the rules
+--   limit     the code of its algorithm, and the arguments of that algorithm's create(). Then "soft" if it is soft
+--   "block"   only if a denial blocks the key for some time
+--   "watch"   only if the policy has thresholds
+--   checks    their costs, see plain-checks.lua; false if the commands of the key are in the list
+--
+-- Example: [6, "fw,60000000|", "fw", 100, 60000000, false, 5, [1, 1]] allows 100 a minute, and has two keys.
 
-local find, sub, given, kindOf, NO_METADATA = ...
+local Algorithms = require('algorithms')
+local Call = require('call')
+local Metadata = require('metadata')
+local Numbers = require('numbers')
 
--- By position in KEYS: the policy of each key.
-local policyOf = { nil }
+local Policies = {}
 
--- Reads the policy at given[from], whose keys follow those of the policies before it. Its values begin with `header`,
--- then follow `width` numbers in `format`: `length` bytes in all. `kinds`, `ats` and `marks` have, by limit, its kind
--- and the indexes of its first number and of its mark. `shift` leads from a key's position to its checks in `given`.
-local function readPolicy(from)
-  local header, at, last, width = given[from + 1], from + 2, from + given[from], 0
-  local chosen, limits, kinds, ats, marks = find(header, '@', 1, true) or 0, { nil }, { nil }, { nil }, { nil }
-  local choice, rules = chosen > 0 and sub(header, 1, chosen - 1) or '', sub(header, chosen + 1, -2)
+local items = Call.policies
+
+Policies.SEPARATOR = ''
+
+-- The first stage reads a policy in place. `policyAt` is the index of its size.
+
+function Policies.headerOf(policyAt)
+  return items[policyAt + 1]
+end
+
+function Policies.firstLimitAt(policyAt)
+  return policyAt + 2
+end
+
+function Policies.firstChecksAt(policyAt)
+  return policyAt + items[policyAt]
+end
+
+function Policies.hasThresholds(policyAt)
+  return items[Policies.firstChecksAt(policyAt) - 1] == 'watch'
+end
+
+-- Returns the rules and the choice of a header. The choice is '' if there is none.
+function Policies.splitHeader(header)
+  local choiceEnd = string.find(header, '@', 1, true) or 0
+  return string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
+end
+
+-- The second stage decodes each policy into a table. These lists are by the position of a key in KEYS.
+Policies.byKey = { nil }
+Policies.checksByKey = { nil }
+
+Policies.hasAnyThresholds = false
+
+-- Adds the limit whose code is items[at] to a policy. Returns the index after it.
+local function addLimit(policy, at)
+  local code = items[at]
+  local algorithm = Algorithms.find(code)
+  local limit = algorithm.create(unpack(items, at + 1, at + algorithm.arity))
+  limit.algorithm = algorithm
+
+  policy.limits[#policy.limits + 1] = limit
+  policy.width = policy.width + algorithm.width
+
+  if code == 'tb' then
+    limit.isTokenBucket, policy.hasTokenBucket = true, true
+  end
+  if limit.kind == 'concurrency' then
+    policy.hasPermits = true
+  else
+    policy.hasCounts = true
+  end
+  if limit.suffix then
+    -- Each key gets a view of this limit, with the name of its own log or permits. See keys.lua.
+    policy.hasEntries, limit.__index = true, limit
+  end
+  return at + 1 + algorithm.arity
+end
+
+local function readPolicy(policyAt)
+  local header = Policies.headerOf(policyAt)
+  local rules, choice = Policies.splitHeader(header)
   local policy = {
     header = header,
-    choice = choice,
     rules = rules,
-    limits = limits,
-    kinds = kinds,
-    ats = ats,
-    marks = marks,
-    metadata = choice == '' and NO_METADATA
-      or { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true },
-    shift = last - 1 - #policyOf,
+    choice = choice,
+    metadata = choice == '' and Metadata.NONE or Metadata.forChoice(choice),
+    limits = { nil },
+    width = 0, -- the count of numbers in the states of all limits
     blockUs = 0,
-    width = 0,
-    length = 0,
-    format = '',
+    hasThresholds = false,
+    hasTokenBucket = false,
+    hasPermits = false, -- a limit is one of concurrency
+    hasCounts = false, -- a limit is of any other kind
+    hasEntries = false, -- a limit has a log or permits, in a Redis key of their own
   }
-  local i = 0
-  while at < last do
-    if given[at] == 'soft' then
-      limits[i].soft, at = true, at + 1
-    elseif given[at] == 'watch' then
-      policy.isWatched, at = true, at + 1
-    elseif given[at] == 'block' then
-      policy.blockUs, at = given[at + 1], at + 2
+
+  local at, checksAt = Policies.firstLimitAt(policyAt), Policies.firstChecksAt(policyAt)
+  while at < checksAt do
+    local item = items[at]
+    if item == 'soft' then
+      policy.limits[#policy.limits].isSoft = true
+      at = at + 1
+    elseif item == 'watch' then
+      policy.hasThresholds, Policies.hasAnyThresholds = true, true
+      at = at + 1
+    elseif item == 'block' then
+      policy.blockUs = items[at + 1]
+      at = at + 2
     else
-      local kind = kindOf(given[at])
-      local limit = kind.create(unpack(given, at + 1, at + kind.arity))
-      if limit.kind == 'tb' then
-        limit.isBucket = given[at] == 'tb'
-      end
-      i, at = i + 1, at + 1 + kind.arity
-      limits[i], kinds[i], ats[i], marks[i] = limit, kind, width + 1, width + 1 + (kind.mark or 0)
-      width = width + kind.width
-      if limit.isBucket then
-        policy.hasBucket = true
-      end
-      if limit.kind == 'cc' then
-        policy.hasPermits = true
-      else
-        policy.hasCounts = true
-      end
-      if limit.suffix then
-        policy.hasEntries, limit.__index = true, limit
-      end
+      local nextAt = addLimit(policy, at)
+      at = nextAt
     end
   end
-  policy.width, policy.length, policy.format = width, #header + 8 * width, '<' .. string.rep('d', width)
+
   if policy.hasPermits and choice == '' then
-    -- The value of a key after its last permit. A missing key is the same, and takes less time.
-    policy.vacant = header .. string.rep('\0', 8 * width)
-  end
-  while given[at] ~= nil and given[at] ~= '' do
-    policyOf[#policyOf + 1], at = policy, at + 1
+    -- The value of a key after its last permit. A missing key means the same, and takes less time.
+    policy.vacantValue = header .. string.rep('\0', Numbers.BYTES * policy.width)
   end
   return policy
 end
 
-return policyOf, readPolicy
+-- Fills the lists by key.
+function Policies.readAll()
+  local policyAt, position = Call.FIRST_POLICY, 0
+  while items[policyAt] do
+    local policy = readPolicy(policyAt)
+
+    local at = Policies.firstChecksAt(policyAt)
+    while items[at] ~= nil and items[at] ~= Policies.SEPARATOR do
+      position = position + 1
+      Policies.byKey[position], Policies.checksByKey[position] = policy, items[at]
+      at = at + 1
+    end
+    policyAt = at + 1
+  end
+end
+
+return Policies

@@ -1,78 +1,129 @@
--- Records: answers stored under request ids. Twin of memory/recorded-answers.ts.
+-- Records: answers that are stored under the id of their request. A retry gets the same answer from its record, and a
+-- reservation finds the units to settle there. Each record is a Redis key. Twin of memory/recorded-answers.ts.
 --
--- Format: a letter: "A" allowed, "D" denied, "S" settled, "U" undone. As doubles: the end of the record, its ttl, the
--- instant of the answer, and the length of the parts. The request, and the hash of its limits. Then for each part: its
--- Redis key, its rules, its cost, the count of the numbers of its answer, and these numbers.
+--   record   status | end | ttl | instant of the answer | bytes of all parts | request | hash | part | part ...
+--   part     name of its key | rules of its limits | cost | count of numbers | its answer, see part-answer.lua
+--
+-- The status is one letter, and the times are doubles in microseconds. The request identifies what was asked, so that
+-- an id cannot be used for something else. The hash identifies the limits.
 
-local now, reply, filled, pack, unpackNumbers, sub, call, LARGEST, EXPIRY_SLACK_MS, values, DETAILS = ...
+local Call = require('call')
+local Expiry = require('expiry')
+local Numbers = require('numbers')
+local Reply = require('reply')
 
-local HEAD, PART, FLAGGED_PART = '<c1ddddss', '<Hc0sdH', '<Hc0sdHd'
+local Records = {}
 
--- Reads a record by its number, which is its position in KEYS. Returns its letter, its end, its ttl, its instant, the
--- positions of its parts and after them, its request and its hash; nil if it has expired or is malformed.
-local function readRecord(number)
-  local value = values[number]
+local now, values = Call.now, Call.values
+
+Records.ALLOWED = 'A' -- a reservation is then still open
+Records.DENIED = 'D'
+Records.SETTLED = 'S'
+Records.UNDONE = 'U' -- its units were given back
+
+-- Formats for struct. "s" is a string that ends with a zero, and "Hc0" one that begins with its length.
+local HEAD_FORMAT = '<c1ddddss'
+local PART_FORMAT = '<Hc0sdH'
+
+local STATUS_BYTES = 1
+
+local function isStatus(letter)
+  return letter == Records.ALLOWED or letter == Records.SETTLED or letter == Records.DENIED or letter == Records.UNDONE
+end
+
+-- Names the four arguments with which a command describes its record. `position` is that in KEYS.
+-- Returns nil for a command without a record.
+function Records.fromArguments(position, ttlUs, request, hash)
+  if not position then
+    return nil
+  end
+  return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+end
+
+-- Returns the record at a position in KEYS; nil if it is missing, has ended or is malformed.
+function Records.read(position)
+  local value = values[position]
   if not value then
     return nil
   end
-  local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, HEAD, value)
-  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+
+  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt =
+    pcall(struct.unpack, HEAD_FORMAT, value)
+  if not (isRead and isStatus(status)) then
     return nil
   end
-  if not (ends > now and ends < LARGEST and ttlUs > 0 and at >= 0 and at < LARGEST) then
+  if not (ends > now and ends < Numbers.LARGEST and ttlUs > 0 and Numbers.isInRange(answeredAt)) then
     return nil
   end
-  if from + length ~= #value + 1 then
-    -- A later version may have other numbers. Its decision holds, and its parts are ignored.
-    if (from + length - #value - 1) % 8 ~= 0 then
-      return nil
-    end
-    length, hash = 0, ''
+
+  local missingBytes = partsAt + partsBytes - (#value + 1)
+  if missingBytes % Numbers.BYTES ~= 0 then
+    return nil
   end
-  return status, ends, ttlUs, at, from, from + length, asked, hash
-end
-
--- Returns the stored form of a part whose answer is in the reply from `first` on.
-local function partText(key, rules, cost, first)
-  local count = filled - first + 1
-  return pack(PART .. string.rep('d', count), #key, key, rules, cost, count, unpack(reply, first, filled))
-end
-
-local function writeRecord(number, status, ttlUs, asked, hash, parts)
-  local value = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-  values[number] = value
-  call('SET', KEYS[number], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + EXPIRY_SLACK_MS))
-end
-
--- Changes the status of a record, and its end if there is one.
-local function changeRecord(number, status, ends)
-  local key = KEYS[number]
-  values[number] = status .. (ends and pack('<d', ends) .. sub(values[number], 10) or sub(values[number], 2))
-  if not ends then
-    return call('SETRANGE', key, '0', status)
+  if missingBytes ~= 0 then
+    -- A later version may store other numbers. Its verdict holds, and its parts are ignored.
+    partsAt, hash = #value + 1, ''
   end
-  call('SET', key, values[number], 'PX', string.format('%d', (ends - now) / 1000 + 1 + EXPIRY_SLACK_MS))
+
+  return {
+    status = status,
+    ends = ends,
+    ttlUs = ttlUs,
+    answeredAt = answeredAt,
+    request = request,
+    hash = hash,
+    value = value,
+    partsAt = partsAt,
+  }
 end
 
--- Reads the part of a record at a position. Returns the position of the next part, the Redis key, the rules, the cost,
--- the flags of the answer, and the position of its numbers, which begin with the flags.
-local function readPart(number, position)
-  local key, rules, cost, count, flags, after = unpackNumbers(FLAGGED_PART, values[number], position)
-  return after + 8 * count - 8, key, rules, cost, flags, after - 8
-end
+-- Returns the parts of a record. The `answer` of each is a string of doubles, and `flags` is the first of them.
+function Records.readParts(record)
+  local parts, value, offset = { nil }, record.value, record.partsAt
+  while offset <= #value do
+    local keyName, rules, cost, count, flags, afterFlags = struct.unpack(PART_FORMAT .. 'd', value, offset)
+    local answerAt = afterFlags - Numbers.BYTES
+    offset = answerAt + Numbers.BYTES * count
 
--- Returns the receipt in the answer for a part of the same rules, as giveBack() takes it.
-local function readReceipt(policy, cost, number, flags, from)
-  local value, marks, lacking = values[number], { 0 }, flags % (2 * DETAILS) >= DETAILS and {}
-  for i = 1, #policy.limits do
-    if lacking then
-      local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
-      lacking[i], marks[i] = cost - units, mark
-    else
-      marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
-    end
+    local answer = string.sub(value, answerAt, offset - 1)
+    parts[#parts + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
   end
-  return marks, lacking
+  return parts
 end
 
-return readRecord, partText, writeRecord, changeRecord, readPart, readReceipt
+-- The request of a refund begins with its negated cost, see stores/request-identity.ts.
+function Records.isRefund(record)
+  return string.sub(record.request, 1, 1) == '-'
+end
+
+-- Returns the stored form of a part. Its answer must be the end of the reply, from the index `answerAt` on.
+function Records.encodePart(keyName, rules, cost, answerAt)
+  local count = Reply.length - answerAt + 1
+  local format = PART_FORMAT .. string.rep('d', count)
+  return struct.pack(format, #keyName, keyName, rules, cost, count, unpack(Reply.items, answerAt, Reply.length))
+end
+
+-- Also updates `values`, for the later commands of this call.
+local function storeRecord(position, value, ttlUs)
+  values[position] = value
+  redis.call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + Expiry.SLACK_MS))
+end
+
+-- Writes a new record, as fromArguments() describes it.
+function Records.write(record, status, encodedParts)
+  local ttlUs = record.ttlUs
+  local head = struct.pack(HEAD_FORMAT, status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
+  storeRecord(record.position, head .. encodedParts, ttlUs)
+end
+
+function Records.setStatus(position, status)
+  values[position] = status .. string.sub(values[position], STATUS_BYTES + 1)
+  redis.call('SETRANGE', KEYS[position], '0', status)
+end
+
+function Records.setStatusAndEnd(position, status, ends)
+  local rest = string.sub(values[position], STATUS_BYTES + Numbers.BYTES + 1)
+  storeRecord(position, status .. struct.pack('<d', ends) .. rest, ends - now)
+end
+
+return Records

@@ -1,106 +1,168 @@
--- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
--- earlier, and their marks must allow for it. Twin of algorithms/state/refunds.ts.
+-- Refunds: units given back to a token bucket while units taken later are in use. Twin of algorithms/state/refunds.ts.
 --
--- The refunds of a limit are `passed`, the sum of old ones, and `list`: the position and size of each other one, by
--- position.
+-- A receipt marks its units by the instant at which they will have returned. After a refund, later units return
+-- earlier, and their receipts must allow for that, or they would free the units of other requests. So a mark is a
+-- position on a timeline that refunds do not move: the position of an instant is the instant plus all refunds so far.
+--
+-- The refunds of one limit are a table. All its numbers are microseconds:
+--   passed      the sum of the refunds whose position has passed, or is no longer kept
+--   positions   the positions of the others, in ascending order
+--   sizes       their sizes
+--
+-- The refunds of a key are stored at the end of its ledger, as eight characters and then doubles:
+--   id of the rules | for each limit: passed, number of the others, position, size, position, size ...
 
-local max, pack, sub, now, readNumbers = ...
+local Call = require('call')
+local Numbers = require('numbers')
 
--- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
+local Refunds = {}
+
+-- The most refunds with a position, for each limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
 
-local function positionOf(refunds, instant)
+local ID_BYTES = 8
+
+local function createRefunds(passed)
+  return { passed = passed, positions = {}, sizes = {} }
+end
+
+local function totalOf(refunds)
   local total = refunds.passed
-  for i = 2, #refunds.list, 2 do
-    total = total + refunds.list[i]
+  for index = 1, #refunds.sizes do
+    total = total + refunds.sizes[index]
   end
-  return instant + total
+  return total
 end
 
-local function positionTaken(refunds, instant)
-  local position, last = positionOf(refunds, instant), refunds.list[#refunds.list - 1]
-  -- Keeps only the sum.
-  if last and last > position then
-    refunds.passed, refunds.list = positionOf(refunds, 0), {}
-  end
-  return position
+function Refunds.hasPositions(refunds)
+  return #refunds.positions > 0
 end
 
-local function instantOf(refunds, position)
-  local instant, list = position - refunds.passed, refunds.list
-  for i = 1, #list, 2 do
-    if list[i] > position then
+function Refunds.positionOf(refunds, instant)
+  return instant + totalOf(refunds)
+end
+
+-- Returns the current instant of a position, or an earlier one.
+function Refunds.instantOf(refunds, position)
+  local instant = position - refunds.passed
+  for index, refundPosition in ipairs(refunds.positions) do
+    if refundPosition > position then
       break
     end
-    instant = instant - list[i + 1]
+    instant = instant - refunds.sizes[index]
   end
   return instant
 end
 
--- Removes the refund at an index of the list, and returns its size.
-local function removeRefund(list, index)
-  table.remove(list, index)
-  return table.remove(list, index)
+-- Returns the mark of the units just taken, after which the bucket is full at the instant `fullAt`.
+function Refunds.markTaken(refunds, fullAt)
+  local position = Refunds.positionOf(refunds, fullAt)
+
+  -- After a step back of the clock, a reset or a changed rate, all units return earlier than the refunds assume. Only
+  -- their sum is still of use then.
+  local lastPosition = refunds.positions[#refunds.positions]
+  if lastPosition and lastPosition > position then
+    refunds.passed, refunds.positions, refunds.sizes = totalOf(refunds), {}, {}
+  end
+  return position
 end
 
-local function addRefund(refunds, position, size)
-  local list, index = refunds.list, 1
-  while list[index] and list[index] <= position do
-    index = index + 2
-  end
-  table.insert(list, index, position)
-  table.insert(list, index + 1, size)
-  while list[1] and list[1] - refunds.passed - list[2] <= now do
-    refunds.passed = refunds.passed + removeRefund(list, 1)
-  end
-  if #list <= 2 * MAX_REFUNDS then
-    return
-  end
-  local nearest = 3
-  for i = 5, #list, 2 do
-    if list[i] - list[i - 2] < list[nearest] - list[nearest - 2] then
-      nearest = i
+-- Merges the two nearest refunds at the position of the first. Units between them then seem to return too early.
+local function joinNearest(positions, sizes)
+  local nearest = 2
+  for index = 3, #positions do
+    if positions[index] - positions[index - 1] < positions[nearest] - positions[nearest - 1] then
+      nearest = index
     end
   end
-  list[nearest - 1] = list[nearest - 1] + removeRefund(list, nearest)
+
+  sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+  table.remove(positions, nearest)
+  table.remove(sizes, nearest)
 end
 
--- Returns an id of eight characters for the rules of a policy.
-local function idOf(policy)
-  policy.id = policy.id or sub(redis.sha1hex(policy.rules), 1, 8)
-  return policy.id
+-- Adds a refund. The units behind its position return earlier by its size.
+function Refunds.add(refunds, position, size)
+  local positions, sizes = refunds.positions, refunds.sizes
+
+  local index = 1
+  while positions[index] and positions[index] <= position do
+    index = index + 1
+  end
+  table.insert(positions, index, position)
+  table.insert(sizes, index, size)
+
+  -- Once all units before a refund have returned, its position no longer matters.
+  while positions[1] and positions[1] - refunds.passed - sizes[1] <= Call.now do
+    refunds.passed = refunds.passed + sizes[1]
+    table.remove(positions, 1)
+    table.remove(sizes, 1)
+  end
+
+  if #positions > MAX_REFUNDS then
+    joinNearest(positions, sizes)
+  end
 end
 
--- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
--- number of separate ones, and the position and size of each. A limit without readable refunds gets none. Under other
--- rules each limit gets the largest sum; carry() in memory/key-ledgers.ts says why.
-local function readRefunds(state, value)
-  local width = (#value - 8) / 8
-  local numbers, all, n, maxPassed = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
-  while numbers[n + 1] and numbers[n + 1] % 1 == 0 and n + 1 + 2 * numbers[n + 1] <= width do
-    local last = n + 1 + 2 * numbers[n + 1]
-    local refunds = { passed = numbers[n], list = { unpack(numbers, n + 2, last) } }
-    all[#all + 1], n, maxPassed = refunds, last + 1, max(maxPassed, positionOf(refunds, 0))
-  end
-  if #all == #state.limits and sub(value, 1, 8) == idOf(state.policy) then
-    return all
-  end
-  all = {}
-  for i = 1, #state.limits do
-    all[i] = { passed = maxPassed, list = {} }
-  end
-  return all
+local function rulesIdOf(policy)
+  policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, ID_BYTES)
+  return policy.rulesId
 end
 
--- Returns the stored form of the refunds of all limits; empty if there are none.
-local function refundsText(all, policy)
-  local text, isAny = '', false
-  for i = 1, #all do
-    local passed, list = all[i].passed, all[i].list
-    isAny = isAny or passed > 0 or #list > 0
-    text = text .. pack('<dd' .. string.rep('d', #list), passed, #list / 2, unpack(list))
+-- Returns the refunds of each limit in a list of stored numbers, up to the first that is malformed.
+local function splitByLimit(numbers)
+  local byLimit, at = {}, 1
+  while true do
+    local passed, count = numbers[at], numbers[at + 1]
+    if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then
+      return byLimit
+    end
+    at = at + 2
+
+    local refunds = createRefunds(passed)
+    for index = 1, count do
+      refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
+      at = at + 2
+    end
+    byLimit[#byLimit + 1] = refunds
   end
-  return isAny and idOf(policy) .. text or ''
 end
 
-return positionOf, positionTaken, instantOf, addRefund, readRefunds, refundsText
+-- Returns the refunds of a key by limit, from their stored text. That may be empty.
+function Refunds.decode(key, text)
+  local count = (#text - ID_BYTES) / Numbers.BYTES
+  local stored = splitByLimit(count > 0 and Numbers.read(text, ID_BYTES + 1, count) or {})
+  if #stored == #key.limits and string.sub(text, 1, ID_BYTES) == rulesIdOf(key.policy) then
+    return stored
+  end
+
+  -- The limits have changed, and any of them may continue any earlier one. Each gets the largest sum, because a smaller
+  -- one would let a receipt give back units that have returned already.
+  local largest = 0
+  for _, refunds in ipairs(stored) do
+    largest = math.max(largest, totalOf(refunds))
+  end
+
+  local byLimit = {}
+  for index = 1, #key.limits do
+    byLimit[index] = createRefunds(largest)
+  end
+  return byLimit
+end
+
+-- Returns the stored text for the refunds of all limits; '' if there are none.
+function Refunds.encode(byLimit, policy)
+  local text, hasAny = '', false
+  for _, refunds in ipairs(byLimit) do
+    local numbers = { refunds.passed, #refunds.positions }
+    for index, position in ipairs(refunds.positions) do
+      numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
+    end
+
+    text = text .. struct.pack(Numbers.formatOf(#numbers), unpack(numbers))
+    hasAny = hasAny or refunds.passed > 0 or Refunds.hasPositions(refunds)
+  end
+  return hasAny and rulesIdOf(policy) .. text or ''
+end
+
+return Refunds

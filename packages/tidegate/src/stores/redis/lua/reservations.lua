@@ -1,180 +1,205 @@
--- Settles and extends reservations: their records and their permits. Twin of memory/memory-commands.ts.
+-- The commands that settle and extend a reservation. HeldCommand in ports/store.ts is their contract, and
+-- memory/memory-commands.ts their twin.
+--
+-- A reservation is a take of estimated costs. It leaves a record with its answer (records.lua), a hold on each key
+-- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). One of only permits has no record.
 
--- stylua: ignore
-local now, list, kindOf, loadInactive, parseLayout, carryReceipt, policyOf, states, stateOf, peekState, TAKEN,
-  HAS_PERMIT, charge, giveBack, keepRefunds, onPermit, readRecord, changeRecord, readPart, readReceipt, answerStanding,
-  HAS_HOLD, changeHold, unpackNumbers, values = ...
+local Answers = require('answers')
+local Call = require('call')
+local Holds = require('holds')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Ledger = require('ledger')
+local Numbers = require('numbers')
+local PartAnswer = require('part-answer')
+local Permits = require('permits')
+local Policies = require('policies')
+local Receipts = require('receipts')
+local Records = require('records')
+local Reply = require('reply')
 
--- For `isExtended` of eachReserved().
-local EXTEND_HOLDS = true
+local Reservations = {}
 
--- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
--- for the parts that an open record took. Their holds end, or with `isExtended` move to the new end of the record.
--- Returns its letter and its ttl; nil if it took nothing or was undone.
-local function eachReserved(number, first, last, work, isExtended)
-  local status, ends, ttlUs, at, position, to = readRecord(number)
-  if not status or status == 'U' then
-    return nil
+local function indexByKeyName(parts)
+  local byName = {}
+  for _, part in ipairs(parts) do
+    byName[KEYS[part.position]] = part
   end
-  local i, indexes, isAny = first, nil, false
-  while position < to do
-    local after, key, rules, cost, flags, from = readPart(number, position)
-    -- Most settlements have the parts of their take, in the same order.
-    if not indexes and (i > last or KEYS[list[i]] ~= key) then
-      indexes = {}
-      for n = first, last, 3 do
-        indexes[KEYS[list[n]]] = n
-      end
-    end
-    if flags % 2 == TAKEN then
-      local own = not indexes and i or indexes[key]
-      if own and status == 'A' then
-        local state = flags >= HAS_HOLD and stateOf(list[own])
-        if state and at > (state.ledger and state.ledger.resetAt or 0) then
-          local since = unpackNumbers('<d', values[number], after - 8)
-          changeHold(state, since, ends, ttlUs, -cost)
-          if isExtended then
-            changeHold(state, since, now + ttlUs, ttlUs, cost)
-          end
-        end
-        work(own, number, at, ttlUs, rules, cost, flags, from)
-      end
-      isAny = true
-    end
-    position, i = after, i + 3
-  end
-  return isAny and status, ttlUs
+  return byName
 end
 
--- Replaces the estimate of a part by its true cost, if the command has one.
-local function settlePart(i, number, at, _, rules, cost, flags, from)
-  local actual = list[i + 1]
-  if not actual or actual == cost then
-    return
-  end
-  local state = stateOf(list[i])
-  if actual > cost then
-    return charge(state, actual - cost)
-  end
-  local layout = rules == state.policy.rules and state.policy or parseLayout(rules)
-  if not layout then
-    return
-  end
-  local marks, lacking = readReceipt(layout, cost, number, flags, from)
-  if layout ~= state.policy then
-    marks, lacking = carryReceipt(layout, state.policy, cost, marks, lacking)
-  end
-  giveBack(state, cost - actual, at, marks, lacking)
-end
-
--- Like onPermit(), but also for the limits that are not in force. Returns whether any limit held the permit.
-local function onAnyPermit(state, action, permit)
-  local isHeld = state.policy.hasPermits and onPermit(state, action, permit) ~= nil
-  for _, count in ipairs(state.metadata.inactiveUntil > now and loadInactive(state) or {}) do
-    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
-    local isDone, units = pcall(function()
-      if count.limit.kind ~= 'cc' then
-        return nil
-      end
-      -- Advancing may write, and a search must change nothing.
-      if action ~= 'find' then
-        kindOf('cc').advance(count.limit, count.s, 1)
-      end
-      return kindOf('cc')[action](count.limit, count.s, 1, permit)
-    end)
-    if isDone and units then
-      isHeld = true
-    end
-  end
-  return isHeld
-end
-
--- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
-local function isCurrent(state)
-  if state.metadata ~= state.policy.metadata then
+-- Returns the parts of a record. Each that took units gets the `part` of this command with the same key, if any.
+-- Returns false if the record is missing, was undone, or took nothing.
+local function matchParts(record, parts)
+  if not record or record.status == Records.UNDONE then
     return false
   end
-  local limits, s, ats = state.policy.limits, state.s, state.policy.ats
-  for i = 1, #limits do
-    local limit, at = limits[i], ats[i]
-    if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then
-      return false
+
+  local recordedParts = Records.readParts(record)
+  local hasTaken, byName = false, nil
+  for index = 1, #recordedParts do
+    local recorded, part = recordedParts[index], parts[index]
+    -- Most commands have the parts of their take in the same order, and need no index.
+    if byName or not part or KEYS[part.position] ~= recorded.keyName then
+      byName = byName or indexByKeyName(parts)
+      part = byName[recorded.keyName]
     end
+
+    if PartAnswer.hasFlag(recorded.flags, PartAnswer.TAKEN) then
+      recorded.part, hasTaken = part, true
+    end
+  end
+  return hasTaken and recordedParts
+end
+
+-- Removes the units of a recorded part from their hold. Returns the start of their period; nil if they were not held.
+local function endHold(record, recorded)
+  if not PartAnswer.hasFlag(recorded.flags, PartAnswer.HAS_HOLD) then
+    return nil
+  end
+
+  -- A reset has removed all earlier holds already.
+  local key = Keys.forChange(recorded.part.position)
+  if record.answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+    return nil
+  end
+
+  -- It is the last number of the answer.
+  local periodStart = struct.unpack('<d', recorded.answer, #recorded.answer - Numbers.BYTES + 1)
+  Holds.changeKey(key, { periodStart = periodStart, ends = record.ends, ttlUs = record.ttlUs }, -recorded.cost)
+  return periodStart
+end
+
+-- Replaces the estimate of a recorded part by its true cost. If that is false, the estimate stays.
+local function correctEstimate(record, recorded)
+  local estimate, trueCost = recorded.cost, recorded.part.cost
+  if not trueCost or trueCost == estimate then
+    return
+  end
+
+  local key = Keys.forChange(recorded.part.position)
+  if trueCost > estimate then
+    KeyState.charge(key, trueCost - estimate)
+    return
+  end
+
+  local receipt = Receipts.read(recorded, key.policy, record.answeredAt)
+  if receipt then
+    KeyState.giveBack(key, estimate - trueCost, receipt)
+  end
+end
+
+-- Settles the record at a position in KEYS, unless it is settled already. Returns false if it has reserved nothing.
+local function settleRecord(position, parts)
+  local record = Records.read(position)
+  local recordedParts = matchParts(record, parts)
+  if not recordedParts then
+    return false
+  end
+
+  if record.status == Records.ALLOWED then
+    for index = 1, #recordedParts do
+      local recorded = recordedParts[index]
+      if recorded.part then
+        endHold(record, recorded)
+        correctEstimate(record, recorded)
+      end
+    end
+    Records.setStatus(position, Records.SETTLED)
   end
   return true
 end
 
--- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
-local function release(position, permit)
-  local state = peekState(position)
-  if not state.policy.hasPermits and state.metadata.isShared then
-    return false
-  end
-  if state.policy.hasPermits and isCurrent(state) then
-    -- Without the search before it, a permit and its release take a fifth less time.
-    if not onPermit(state, 'release', permit) then
-      return false
+-- Ends a reservation. The costs of the parts are the true ones. It is done if it finds a record or releases a permit.
+function Reservations.settle(parts, permitId)
+  local isDone = false
+
+  for index = 1, #parts do
+    local position = parts[index].recordPosition
+    if position then
+      local isFound = settleRecord(position, parts)
+      isDone = isDone or isFound
     end
-    for i = 1, #state.limits do
-      if state.limits[i].entries then
-        state.limits[i].skip = false
-      end
-    end
-    states[position] = state
-    return true
   end
-  return onAnyPermit(state, 'find', permit) and onAnyPermit(stateOf(position), 'release', permit)
+
+  for index = 1, #parts do
+    local isReleased = Permits.release(parts[index].position, permitId)
+    isDone = isDone or isReleased
+  end
+
+  Reply.push(isDone and Reply.DONE or Reply.DENIED)
+  Answers.pushStates(parts)
 end
 
-local function settle(first, last, permit)
-  local done = 0
-  for i = first, last, 3 do
-    local status = list[i + 2] and eachReserved(list[i + 2], first, last, settlePart)
-    if status then
-      done = 1
-    end
-    if status == 'A' then
-      changeRecord(list[i + 2], 'S')
-    end
+-- Moves the hold of a recorded part to the new end of its record, and keeps its receipt usable until then.
+local function extendPart(record, recorded)
+  local position, ttlUs = recorded.part.position, record.ttlUs
+
+  local periodStart = endHold(record, recorded)
+  if periodStart then
+    local hold = { periodStart = periodStart, ends = Call.now + ttlUs, ttlUs = ttlUs }
+    Holds.changeKey(Keys.forChange(position), hold, recorded.cost)
   end
-  for i = first, last, 3 do
-    if release(list[i], permit) then
-      done = 1
-    end
+
+  if Policies.byKey[position].hasTokenBucket then
+    Ledger.keepRefunds(Keys.forChange(position), ttlUs)
   end
-  answerStanding(done, first, last)
 end
 
--- Restarts the ttl of the records and the permits. HeldCommand in ports/store.ts says when that is done.
-local function extend(first, last, permit, hasOnlyPermits)
-  local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
-  for i = first, last, 3 do
-    held[i] = onAnyPermit(peekState(list[i]), 'find', permit) and onPermit(stateOf(list[i]), 'extend', permit) or nil
-    if not held[i] and list[i + 1] > 0 then
-      isWhole = false
-    end
-  end
-  local function extendPart(i, _, _, ttlUs, _, _, flags)
-    if policyOf[list[i]].hasBucket then
-      keepRefunds(stateOf(list[i]), ttlUs)
-    end
-    if flags % (2 * HAS_PERMIT) >= HAS_PERMIT and policyOf[list[i]].hasPermits and not held[i] then
-      isLost = true
-    end
-  end
-  for i = first, last, 3 do
-    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart, EXTEND_HOLDS)
-    if status then
-      isFound = true
-    end
-    if status == 'S' then
-      isLost = true
-    elseif status then
-      changeRecord(list[i + 2], 'A', now + ttlUs)
-    end
-  end
-  local done = not isLost and (isFound or isWhole and next(held))
-  answerStanding(done and 1 or 0, first, last)
+local function hasLostPermit(recorded, holdsPermit)
+  return PartAnswer.hasFlag(recorded.flags, PartAnswer.HAS_PERMIT)
+    and Policies.byKey[recorded.part.position].hasPermits
+    and not holdsPermit[recorded.part]
 end
 
-return settle, extend
+-- Restarts the ttl of the record at a position in KEYS. Returns whether it has reserved anything, and whether that is
+-- lost: it was settled, or one of its permits has ended.
+local function extendRecord(position, parts, holdsPermit)
+  local record = Records.read(position)
+  local recordedParts = matchParts(record, parts)
+  if not recordedParts then
+    return false, false
+  end
+  if record.status == Records.SETTLED then
+    return true, true
+  end
+
+  local isLost = false
+  for _, recorded in ipairs(recordedParts) do
+    if recorded.part and record.status == Records.ALLOWED then
+      extendPart(record, recorded)
+      isLost = isLost or hasLostPermit(recorded, holdsPermit)
+    end
+  end
+  Records.setStatusAndEnd(position, Records.ALLOWED, Call.now + record.ttlUs)
+  return true, isLost
+end
+
+-- Restarts the ttl of a reservation's permits and records. It is done if a record is open and no permit is lost.
+-- If all limits are concurrency limits (`hasOnlyPermits`), it needs no record, but a permit for each cost above 0.
+function Reservations.extend(parts, permitId, hasOnlyPermits)
+  local holdsPermit, hasAnyPermit, lacksPermit = {}, false, false
+  for _, part in ipairs(parts) do
+    holdsPermit[part] = Permits.extend(part.position, permitId)
+    if holdsPermit[part] then
+      hasAnyPermit = true
+    elseif part.cost > 0 then
+      lacksPermit = true
+    end
+  end
+
+  local hasRecord, isAnyLost = false, false
+  for _, part in ipairs(parts) do
+    if part.recordPosition then
+      local isFound, isLost = extendRecord(part.recordPosition, parts, holdsPermit)
+      hasRecord, isAnyLost = hasRecord or isFound, isAnyLost or isLost
+    end
+  end
+
+  local hasAllPermits = hasOnlyPermits and hasAnyPermit and not lacksPermit
+  local isDone = not isAnyLost and (hasRecord or hasAllPermits)
+  Reply.push(isDone and Reply.DONE or Reply.DENIED)
+  Answers.pushStates(parts)
+end
+
+return Reservations

@@ -1,67 +1,102 @@
--- Clears one limit of a key, or all of them. Twin of memory/reset-key.ts.
+-- The command that clears one limit of a key, or all of them. Twin of memory/reset-key.ts.
+--
+-- A calendar window with `keepPrevious` also stores the total of the window before, for billing. A reset keeps that
+-- previous total, unless the caller asks to clear it too.
 
-local now, max, call, list, values, kindOf, drop, loadInactive, openLedger, states, stateOf, answerStanding = ...
+local Answers = require('answers')
+local CalendarWindow = require('calendar-window/arithmetic')
+local Call = require('call')
+local Entries = require('entries')
+local Keys = require('keys')
+local Ledger = require('ledger')
+local Metadata = require('metadata')
+local Reply = require('reply')
 
--- Longest life of a record: one day, in microseconds.
-local RECORD_US = 86400000000
+local ResetKey = {}
 
--- Returns the instant until which the limit still has a previous total; nil if it has none.
-local function clearLimit(limit, s, at, previous)
-  local kind = kindOf(limit.kind)
-  if limit.keepsPrevious and not previous then
-    kind.clear(s, at)
-    local ends = kind.unusedFrom(limit, s, at)
+local now = Call.now
+
+-- The longest life of a reservation's record: one day.
+local MAX_RECORD_US = 86400000000
+
+-- Clears the state of a limit. Returns the instant until which it still has a previous total; nil if it has none.
+local function clearLimit(limit, state, clearsPrevious)
+  if limit.keepsPrevious and not clearsPrevious then
+    CalendarWindow.clear(state)
+    local ends = limit.algorithm.unusedFrom(limit, state)
     if ends > now then
       return ends
     end
   end
-  for n = at, at + kind.width - 1 do
-    s[n] = 0
+
+  for number = 1, #state do
+    state[number] = 0
   end
   return nil
 end
 
--- Gives an empty state the previous totals of `old`, and the choice under which usage reads them.
-local function keepPrevious(old, state)
-  local inactive, hasTotal = loadInactive(state), false
-  for _, count in ipairs((loadInactive(old))) do
-    local ends = count.limit.keepsPrevious and clearLimit(count.limit, count.s, 1)
+-- Gives a cleared key the previous totals of `oldKey`, and the choice of plan under which usage reads them.
+local function keepPrevious(oldKey, key)
+  -- Limits that the key had earlier may have totals too.
+  local inactive = Metadata.loadInactive(key)
+  local oldInactive = Metadata.loadInactive(oldKey)
+  for _, count in ipairs(oldInactive) do
+    local ends = count.limit.keepsPrevious and clearLimit(count.limit, count.state)
     if ends then
       inactive[#inactive + 1] = count
-      state.metadata.inactiveUntil = max(state.metadata.inactiveUntil, ends)
+      key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, ends)
     end
   end
-  for n, limit in ipairs(old.limits) do
-    if clearLimit(limit, old.s, old.policy.ats[n]) then
-      hasTotal = true
-    end
+
+  local hasTotal = #inactive > 0
+  for index, limit in ipairs(oldKey.limits) do
+    local ends = clearLimit(limit, oldKey.states[index])
+    hasTotal = hasTotal or ends ~= nil
   end
-  if hasTotal or inactive[1] then
-    state.s, state.metadata.choice = old.s, old.metadata.choice
+
+  if hasTotal then
+    key.states, key.metadata.choice = oldKey.states, oldKey.metadata.choice
   end
 end
 
-local function reset(i, _, only, previous)
-  local old = stateOf(list[i])
-  if only then
-    clearLimit(old.limits[only], old.s, old.policy.ats[only], previous)
-    if old.limits[only].entries then
-      drop(old.limits[only].entries)
-    end
-    return answerStanding(1, i, i)
+local function resetOneLimit(position, index, clearsPrevious)
+  local key = Keys.forChange(position)
+  local limit = key.limits[index]
+  clearLimit(limit, key.states[index], clearsPrevious)
+  if limit.entries then
+    Entries.delete(limit.entries)
   end
-  -- The ledger stays, so that units taken before cannot be given back.
-  local ledger = openLedger(old)
-  ledger.resetAt, ledger.entries, ledger.ends = now, '', max(ledger.ends, now + RECORD_US)
-  -- Reading the key as missing also deletes its logs and permits.
-  values[list[i]], states[list[i]] = false, nil
-  stateOf(list[i]).ledger = ledger
-  if not previous then
-    keepPrevious(old, stateOf(list[i]))
-  end
-  -- Also if the key is missing: a full Redis accepts the write that follows.
-  call('DEL', KEYS[list[i]])
-  answerStanding(1, i, i)
 end
 
-return reset
+local function resetAllLimits(position, clearsPrevious)
+  local oldKey = Keys.forChange(position)
+
+  -- The ledger remembers the reset while older records can exist, so that their units cannot be given back.
+  local ledger = Ledger.open(oldKey)
+  ledger.resetAt = now
+  ledger.entries = ''
+  ledger.ends = math.max(ledger.ends, now + MAX_RECORD_US)
+
+  local key = Keys.clear(position)
+  key.ledger = ledger
+  if not clearsPrevious then
+    keepPrevious(oldKey, key)
+  end
+
+  -- Delete it even if it is missing. A full Redis accepts a DEL, and after it the write of the new value.
+  redis.call('DEL', key.name)
+end
+
+-- `onlyLimit` is the index of the limit to clear, or false for the whole key.
+function ResetKey.run(parts, onlyLimit, clearsPrevious)
+  if onlyLimit then
+    resetOneLimit(parts[1].position, onlyLimit, clearsPrevious)
+  else
+    resetAllLimits(parts[1].position, clearsPrevious)
+  end
+
+  Reply.push(Reply.DONE)
+  Answers.pushStates(parts)
+end
+
+return ResetKey

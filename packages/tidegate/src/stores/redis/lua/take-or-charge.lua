@@ -1,26 +1,50 @@
--- A take with `chargeDenied`.
+-- The command for a take with `chargeDenied`: the costs count even if they are denied, and then put their keys in debt.
 
-local reply, filled, list, stateOf, take, charge, STORE_CHOICE, answerStanding, AT_THEIR_COSTS = ...
+local Answers = require('answers')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Metadata = require('metadata')
+local Reply = require('reply')
+local Take = require('take')
 
--- Like take(). If that denies, drops its answer, and charges the costs as a debt. In an allowed take, only a part
--- in shadow mode can have a wait.
-local function takeOrCharge(first, last)
-  local start = filled
-  local longest, delays = take(first, last)
-  for i = first, delays and last or 0, 3 do
-    local isLeft = longest > 0 or delays[i] and delays[i].wait > 0
-    if isLeft and list[i + 1] > 0 then
-      charge(stateOf(list[i]), list[i + 1], STORE_CHOICE)
-    end
+local TakeOrCharge = {}
+
+local function chargePart(part)
+  local key = Keys.forChange(part.position)
+  if key.policy.hasCounts then
+    Metadata.storeChoice(key)
   end
-  if longest == 0 then
-    return
-  end
-  for n = start + 1, filled do
-    reply[n] = nil
-  end
-  filled = start
-  answerStanding(0, first, last, AT_THEIR_COSTS)
+  KeyState.charge(key, part.cost)
 end
 
-return takeOrCharge
+local function truncateReply(length)
+  for index = length + 1, Reply.length do
+    Reply.items[index] = nil
+  end
+  Reply.length = length
+end
+
+function TakeOrCharge.run(parts)
+  local replyLength = Reply.length
+  local isAllowed, delays = Take.run(parts)
+  if not delays then
+    return
+  end
+
+  -- Even an allowed take has left out a part in shadow mode that was over its limit.
+  for index, part in ipairs(parts) do
+    local wasTaken = isAllowed and not KeyState.denies(delays[index])
+    if not wasTaken and part.cost > 0 then
+      chargePart(part)
+    end
+  end
+
+  -- The waits of a denial must include the new debt, so its answer is written again.
+  if not isAllowed then
+    truncateReply(replyLength)
+    Reply.push(Reply.DENIED)
+    Answers.pushPeeks(parts)
+  end
+end
+
+return TakeOrCharge

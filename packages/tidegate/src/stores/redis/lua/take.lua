@@ -1,76 +1,127 @@
--- Takes the costs of several parts, all or nothing. Twin of memory/memory-take.ts.
---
--- A part has three slots in the list, from `i` on: the position of its key in KEYS, its cost, and whether it is in
--- shadow mode. `first` and `last` are the `i` of the first and the last part.
+-- The command that takes units. It has one or more parts, each a key with a cost, and takes all of them or none.
+-- A part in shadow mode never denies the take: if it has a wait, only its own cost is not taken.
+-- Twin of memory/memory-take.ts.
 
--- stylua: ignore
-local list, values, states, filled, push, peekAll, takePart, denyPart, repeatAnswer, answerHeld, isBehind,
-  recordWaiter, partText, writeRecord, HELD_RETRY_US = ...
+local Answers = require('answers')
+local Call = require('call')
+local Holds = require('holds')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Ledger = require('ledger')
+local OldestWaiters = require('oldest-waiters')
+local PartAnswer = require('part-answer')
+local Records = require('records')
+local Reply = require('reply')
+local Waits = require('waits')
 
--- Longest life of the record of a denial, in microseconds. Twin of decision.ts, which says why.
-local DENIAL_US = 10000000
+local Take = {}
 
--- Names the arguments of the command "t" in main.lua. Each may be missing.
-local function readTakeOptions(args)
-  if not args[1] then
-    return args
+-- The longest life of the record of a denial. Twin of the constant in decisions/decision.ts.
+local MAX_DENIAL_US = 10000000
+
+-- Names the arguments of the command. A take without options has none.
+--   permit          the id under which concurrency limits grant their units, or ''
+--   isNewPermit     whether that id is new, so that no key can hold it yet
+--   receiptUs       for how long the units may be given back
+--   position ... hash   the record that keeps the answer for retries, see records.lua
+--   isReservation   whether the units are held, not spent, until the take is settled
+--   waiter          the caller, if it waits for its turn, see oldest-waiters.lua
+local function readOptions(permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter)
+  if not permit then
+    return {}
   end
   return {
-    permit = args[1] ~= '' and args[1],
-    isNewPermit = args[2],
-    receiptUs = args[3],
-    record = args[4] and { number = args[4], ttlUs = args[5], request = args[6], hash = args[7] },
-    isReservation = args[8],
-    waiter = args[9],
+    permit = permit ~= '' and permit,
+    isNewPermit = isNewPermit,
+    receiptUs = receiptUs,
+    record = position and Records.fromArguments(position, ttlUs, request, hash),
+    isReservation = isReservation,
+    waiter = waiter and OldestWaiters.decodeWaiter(waiter),
   }
 end
 
--- Answers a take that has run before, by its record or by its permit. Returns whether it has.
-local function answerRetry(first, last, options)
+-- Answers a take that has run before, as its record or its permit shows. Returns false if it is new.
+local function answerRetry(parts, options)
   local record, permit = options.record, options.permit
-  local hasRecord = record and values[record.number]
-  if hasRecord and repeatAnswer(record.number, first, last, permit or '', record.request, record.hash) then
+  if record and Call.values[record.position] and Answers.repeatRecorded(parts, record, permit) then
     return true
   end
-  return permit and not options.isNewPermit and answerHeld(first, last, permit)
+  return permit and not options.isNewPermit and Answers.repeatHeld(parts, permit)
 end
 
--- Returns the results of peekAll(), unless the take is a retry.
-local function take(first, last, ...)
-  local options = readTakeOptions({ ... })
-  if answerRetry(first, last, options) then
+-- Takes the cost of a part, and appends its answer. Only a soft limit gives an allowed part a `delay`.
+local function takePart(key, cost, delay, options)
+  local permit = cost > 0 and key.policy.hasPermits and options.permit
+  local refunds = options.receiptUs and Ledger.keepRefunds(key, options.receiptUs)
+  local waits = delay and delay.waits
+  local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
+  KeyState.take(key, cost, permit, details and details.units)
+
+  local isHeld = options.isReservation and cost > 0 and key.policy.hasCounts
+  local flags = PartAnswer.TAKEN + (permit and PartAnswer.HAS_PERMIT or 0) + (isHeld and PartAnswer.HAS_HOLD or 0)
+  PartAnswer.push(key, flags, details)
+
+  if isHeld then
+    local ttlUs = options.record.ttlUs
+    local hold = { periodStart = Holds.latestStart(key), ends = Call.now + ttlUs, ttlUs = ttlUs }
+    Holds.changeKey(key, hold, cost)
+    Reply.push(hold.periodStart)
+  end
+end
+
+-- Appends the answer of a part that is not taken. Returns true if it has a wait while units of its key are held.
+-- A part without a `delay` is denied only because of another one.
+local function denyPart(key, index, delay, waiter)
+  local isBehind = waiter and KeyState.denies(delay) and OldestWaiters.isBehind(waiter, index)
+  return PartAnswer.push(key, isBehind and PartAnswer.BEHIND or PartAnswer.NO_FLAGS, delay)
+end
+
+-- A denial is recorded only until a retry may succeed. If held units are in the way, that may be soon.
+local function recordDenial(record, recordedParts, waitUs, hasHeldUnits)
+  local wholeMsInUs = 1000 * math.ceil(waitUs / 1000)
+  local ttlUs = math.min(record.ttlUs, wholeMsInUs, hasHeldUnits and Holds.RETRY_US or MAX_DENIAL_US)
+  local shortened = Records.fromArguments(record.position, ttlUs, record.request, record.hash)
+  Records.write(shortened, Records.DENIED, recordedParts)
+end
+
+-- Returns whether the take is allowed, and the delays of Waits.ofParts(). Returns nothing for a retry.
+function Take.run(parts, ...)
+  local options = readOptions(...)
+  local isRetry = answerRetry(parts, options)
+  if isRetry then
     return
   end
+
   local record, waiter = options.record, options.waiter
-  local longest, delays = peekAll(first, last, waiter)
-  local isAllowed = longest == 0
+  local waitUs, delays = Waits.ofParts(parts, waiter)
+  local isAllowed = waitUs == 0
   if waiter then
-    recordWaiter(waiter, isAllowed)
+    OldestWaiters.update(waiter, isAllowed)
   end
 
-  push(isAllowed and 1 or 0)
-  local recorded, denialUs = record and {}, DENIAL_US
-  for i = first, last, 3 do
-    local state, cost, delay, answerAt = states[list[i]], list[i + 1], delays and delays[i], filled + 1
-    -- A part in shadow mode may have a wait in an allowed take.
-    if isAllowed and not (delay and delay.wait > 0) then
-      takePart(state, cost, delay, options)
+  Reply.push(isAllowed and Reply.DONE or Reply.DENIED)
+  local recordedParts, hasHeldUnits = record and {}, false
+  for index = 1, #parts do
+    local part, delay = parts[index], delays and delays[index]
+    local key, answerAt = Keys.forChange(part.position), Reply.length + 1
+
+    if isAllowed and not KeyState.denies(delay) then
+      takePart(key, part.cost, delay, options)
     else
-      local hasHeldUnits = denyPart(state, delay, waiter and isBehind(waiter, (i - first) / 3 + 1))
-      if hasHeldUnits then
-        denialUs = HELD_RETRY_US
-      end
+      local waitsForHeldUnits = denyPart(key, index, delay, waiter)
+      hasHeldUnits = hasHeldUnits or waitsForHeldUnits
     end
     if record then
-      recorded[#recorded + 1] = partText(state.key, state.policy.rules, cost, answerAt)
+      recordedParts[index] = Records.encodePart(key.name, key.policy.rules, part.cost, answerAt)
     end
   end
 
-  if record then
-    local ttlUs = isAllowed and record.ttlUs or math.min(record.ttlUs, 1000 * math.ceil(longest / 1000), denialUs)
-    writeRecord(record.number, isAllowed and 'A' or 'D', ttlUs, record.request, record.hash, table.concat(recorded))
+  if record and isAllowed then
+    Records.write(record, Records.ALLOWED, table.concat(recordedParts))
+  elseif record then
+    recordDenial(record, table.concat(recordedParts), waitUs, hasHeldUnits)
   end
-  return longest, delays
+  return isAllowed, delays
 end
 
-return take
+return Take

@@ -1,68 +1,118 @@
--- The waits of the parts of a take. See take.lua for the layout of the list.
+-- Finds out how long the parts of a take must wait. Twin of findWaits() in memory/memory-take.ts.
+--
+-- A policy may count several units, such as requests and tokens. Each unit is then a part with a Redis key of its own,
+-- but they all belong to one caller, and so must share a denial in shadow mode, and a block.
 
-local max, list, NEVER, blockedFor, block, stateOf, peek, yieldFor, recordDenial = ...
+local CertainExcess = require('certain-excess')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Metadata = require('metadata')
+local Numbers = require('numbers')
+local OldestWaiters = require('oldest-waiters')
 
--- Lets the units of a key share a denial. Twin of joinUnits() in memory-take.ts, which says how.
-local function joinUnits(first, last, delays)
-  local waits, blocks, isCertain = {}, {}, {}
-  -- The last braces have the policy and the key. A hash tag may come before them, and the unit after them.
-  local function nameAt(i)
-    return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$')
+local Waits = {}
+
+-- Returns "{api:user}" for "tidegate:v3:{api:user}/tokens". These are the last braces: a hash tag may come before them.
+local function callerOf(key)
+  return string.match(key.name, '({[^}]*})[^}]*$')
+end
+
+-- Returns, by part, a summary of all units of its caller: their longest wait, and their longest block.
+local function summarizeCallers(parts, delays)
+  local byName, byPart = {}, {}
+  for index, part in ipairs(parts) do
+    local key = Keys.forChange(part.position)
+    local name = callerOf(key)
+    local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+
+    caller.waitUs = math.max(caller.waitUs, delays[index] and delays[index].waitUs or 0)
+    caller.blockedUs = math.max(caller.blockedUs, Metadata.blockedFor(key))
+    byName[name], byPart[index] = caller, caller
   end
-  for i = first, last, 3 do
-    local name = nameAt(i)
-    delays[i] = delays[i] or { wait = 0 }
-    waits[name] = max(waits[name] or 0, delays[i].wait)
-    blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
-  end
-  for i = first, last, 3 do
-    local state, name = stateOf(list[i]), nameAt(i)
-    local mayBlock = state.policy.blockUs > 0 and blocks[name] == 0 and waits[name] < NEVER and delays[i].waits
-    if mayBlock and recordDenial(state, list[i + 1], delays[i].waits) then
-      isCertain[name] = true
+  return byPart
+end
+
+-- A cost above a limit starts no block, because no wait would have allowed it.
+local function mayStartBlock(key, caller)
+  return key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < Numbers.NEVER
+end
+
+-- Lets the units of each caller share a denial, by extending their `delays`. In shadow mode, none of them is taken
+-- then. If the policy blocks, a certain excess of one unit blocks them all.
+local function joinUnits(parts, delays)
+  local callers = summarizeCallers(parts, delays)
+
+  for index, part in ipairs(parts) do
+    local key, caller = Keys.forChange(part.position), callers[index]
+    local waits = delays[index] and delays[index].waits
+    if waits and mayStartBlock(key, caller) then
+      local isCertain = CertainExcess.recordDenial(key, part.cost, waits)
+      caller.hasCertainExcess = caller.hasCertainExcess or isCertain
     end
   end
-  for i = first, last, 3 do
-    local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2]
-    local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
-    if wait > 0 and (isShadow or blockUs > 0) then
-      if blockUs > 0 and isCertain[nameAt(i)] then
-        block(state, blockUs)
-        blockedUs = blockUs
+
+  for index, part in ipairs(parts) do
+    local key, caller = Keys.forChange(part.position), callers[index]
+    local blockUs = key.policy.blockUs
+    if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+      local delay = delays[index] or { waitUs = 0 }
+      delay.blockedUs = caller.blockedUs
+      if blockUs > 0 and caller.hasCertainExcess then
+        Metadata.block(key, blockUs)
+        delay.blockedUs = blockUs
       end
-      delay.wait, delay.blockedUs = max(isShadow and wait or delay.wait, blockedUs), blockedUs
+      delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+      delays[index] = delay
     end
   end
 end
 
--- Returns the longest wait of the parts that are not in shadow mode. If any part or limit has a wait, also returns
--- these parts by their index in the list: { wait, waits by limit, blockedUs that the units of its key share }.
-local function peekAll(first, last, waiter)
-  local longest, delays, isJoined = 0, nil, false
-  for i = first, last, 3 do
-    local state = stateOf(list[i])
-    local wait, waits = peek(state, list[i + 1], waiter and not list[i + 2])
-    if waiter and wait == 0 then
-      wait = yieldFor(waiter, (i - first) / 3 + 1)
+-- A waiter that the limits allow may still have to let an older one go first. Returns the part's new delay.
+local function yieldToOlder(waiter, index, delay)
+  local yieldUs = OldestWaiters.yieldFor(waiter, index)
+  if yieldUs == 0 then
+    return delay
+  end
+  return { waitUs = yieldUs, waits = delay and delay.waits }
+end
+
+local function longestWait(parts, delays)
+  local longestUs = 0
+  for index, part in ipairs(parts) do
+    if delays[index] and not part.isShadow then
+      longestUs = math.max(longestUs, delays[index].waitUs)
     end
-    if wait > 0 or waits then
+  end
+  return longestUs
+end
+
+-- Returns the wait of a whole take, which is 0 if it is allowed. Parts in shadow mode do not count for it.
+-- If any part has a delay (see KeyState.peek()), also returns the delays by part. This may start blocks.
+function Waits.ofParts(parts, waiter)
+  local delays, hasSharedDenial = nil, false
+
+  for index = 1, #parts do
+    local part = parts[index]
+    local key = Keys.forChange(part.position)
+    local delay = KeyState.peek(key, part.cost, waiter and not part.isShadow)
+    if waiter and not KeyState.denies(delay) then
+      delay = yieldToOlder(waiter, index, delay)
+    end
+
+    if delay then
       delays = delays or {}
-      delays[i] = { wait = wait, waits = waits }
-      isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
+      delays[index] = delay
+      hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
     end
   end
   if not delays then
     return 0
   end
-  if isJoined then
-    joinUnits(first, last, delays)
+
+  if hasSharedDenial then
+    joinUnits(parts, delays)
   end
-  for i = first, last, 3 do
-    if delays[i] and not list[i + 2] then
-      longest = max(longest, delays[i].wait)
-    end
-  end
-  return longest, delays
+  return longestWait(parts, delays), delays
 end
 
-return peekAll
+return Waits

@@ -1,0 +1,101 @@
+-- Decides whether a limit is still the same after the limits of a policy have changed, so that it keeps its count.
+-- Twin of algorithms/same-limit.ts. The id of a limit is its name, or else a slash and its period (rules.lua).
+--
+--   before        after                is the first limit the same?
+--   quota, /1s    quota, /1m           yes: it has the same id
+--   /month, /1d   quota (month), /1d   yes: it only gets or loses its name
+--   /month        /year                yes: it is the only one of its unit
+--   free          pro                  no: a new name starts a new count
+--   /month, /1d   /1d                  no: the daily limit was there before
+
+local CalendarWindow = require('calendar-window/arithmetic')
+
+local SameLimit = {}
+
+local function familyOf(limit)
+  if limit.kind == 'bucket' then
+    return 'bucket'
+  elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+    return limit.windowUs
+  elseif limit.kind == 'calendar-window' then
+    return CalendarWindow.impliedId(limit.rule)
+  end
+  return limit.rule
+end
+
+-- Limits of one family can share a count: all buckets, or the windows of one sort and length.
+function SameLimit.hasSameFamily(first, second)
+  return familyOf(first) == familyOf(second)
+end
+
+-- Whether units return under both limits in the same time. Only buckets have the two fields of a rate.
+function SameLimit.hasSamePace(first, second)
+  return SameLimit.hasSameFamily(first, second) and first.periodUs == second.periodUs and first.units == second.units
+end
+
+-- The limits of one Redis key all count the same unit, so only permits differ.
+local function unitOf(limit)
+  return limit.kind == 'concurrency' and 'permits' or 'units'
+end
+
+local function hasName(limit)
+  return not string.find(limit.id, '/', 1, true)
+end
+
+-- Returns how often each id and each unit occurs, in the old and the new limits together.
+local function countUses(oldCounts, limits)
+  local byId, byUnit = {}, { permits = 0, units = 0 }
+  local function addUse(limit)
+    byId[limit.id] = (byId[limit.id] or 0) + 1
+    byUnit[unitOf(limit)] = byUnit[unitOf(limit)] + 1
+  end
+
+  for _, count in ipairs(oldCounts) do
+    addUse(count.limit)
+  end
+  for _, limit in ipairs(limits) do
+    addUse(limit)
+  end
+  return { byId = byId, byUnit = byUnit }
+end
+
+local function isSameLimit(old, new, uses)
+  if old.id == new.id then
+    return true
+  end
+
+  local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
+  if hasOtherMatch or unitOf(old) ~= unitOf(new) or old.isOwnRule or new.isOwnRule then
+    return false
+  end
+  if hasName(old) and hasName(new) then
+    return false
+  end
+
+  local onlyNameDiffers = (hasName(old) or hasName(new)) and SameLimit.hasSamePace(old, new)
+  local areAloneInUnit = uses.byUnit[unitOf(new)] == 2
+  return onlyNameDiffers or areAloneInUnit
+end
+
+local function findSameCount(oldCounts, limit, uses)
+  for _, count in ipairs(oldCounts) do
+    if isSameLimit(count.limit, limit, uses) then
+      return count
+    end
+  end
+  return nil
+end
+
+-- Returns, by the index of each new limit, the old count that it keeps. A limit that keeps none has no element.
+function SameLimit.keptCounts(oldCounts, limits)
+  local kept, uses = {}, countUses(oldCounts, limits)
+  for index, limit in ipairs(limits) do
+    local count = findSameCount(oldCounts, limit, uses)
+    if count and SameLimit.hasSameFamily(count.limit, limit) then
+      kept[index] = count
+    end
+  end
+  return kept
+end
+
+return SameLimit

@@ -1,0 +1,49 @@
+-- The command that reads the usage of a key. It changes nothing. Its answer is:
+--
+--   optional prefix | status | answer for the key | number of holds | each hold | each limit's wait for one unit
+--
+-- A hold is the start of a period, and the units of that period that open reservations hold.
+
+local Answers = require('answers')
+local Holds = require('holds')
+local KeyState = require('key-state')
+local Keys = require('keys')
+local Numbers = require('numbers')
+local Reply = require('reply')
+
+local Usage = {}
+
+local function pushHolds(key)
+  local holds = Holds.list(key)
+  Reply.push(#holds)
+  for _, hold in ipairs(holds) do
+    Reply.push(hold.periodStart)
+    Reply.push(hold.units)
+  end
+end
+
+local function pushWaitsForOneUnit(key)
+  local delay = KeyState.peek(key, 1)
+  local waits = delay and delay.waits or {}
+  for index = 1, #key.limits do
+    -- A limit of 0 has no next unit to wait for.
+    local waitUs = waits[index] or 0
+    Reply.push(waitUs == Numbers.NEVER and 0 or waitUs)
+  end
+end
+
+function Usage.run(parts)
+  local position = parts[1].position
+  local key = Keys.forPeek(position)
+
+  -- If the caller has named no plan, it gets the one under which the key was last charged.
+  local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
+  Answers.pushPrefix(key, 0, lastChoice)
+
+  Reply.push(Reply.DONE)
+  Answers.pushStates(parts)
+  pushHolds(Keys.forPeek(position))
+  pushWaitsForOneUnit(Keys.forPeek(position))
+end
+
+return Usage
