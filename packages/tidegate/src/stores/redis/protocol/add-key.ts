@@ -1,4 +1,8 @@
-// Adds the counts of a key in memory to those in Redis, exactly once: docs/design/saved-counts.md.
+// Adds the counts of a key in memory to those in Redis, for `tidegate migrate`. See docs/design/saved-counts.md.
+//
+// A count is the state of one limit. Requests may be using the key meanwhile, so the sum is calculated here and written
+// by compare-and-swap. A marker beside the key records the counts that were added from this source. A repetition thus
+// adds nothing, and a later version of the source adds only its difference.
 
 import { addCounts, isAddable } from "../../../algorithms/add-counts.ts";
 import { countsOf } from "../../../algorithms/changed-limits.ts";
@@ -16,35 +20,17 @@ import type { State } from "../../../algorithms/state/state.ts";
 import { encodeRules } from "../../../algorithms/state/stored-rules.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 import { CALL_TIMEOUT_MS } from "../timeouts.ts";
+import { READ_KEY, SWAP_KEY } from "./add-key-scripts.ts";
 import { escapeChoice } from "./encode-policy.ts";
-import { packDoubles, readValue, unpackDoubles, writeValue } from "./stored-value.ts";
+import {
+  packDoubles,
+  readValue,
+  type StoredValue,
+  unpackDoubles,
+  writeValue,
+} from "./stored-value.ts";
 
-/** Both scripts get the key, its marker, and its sliding logs. Bytes travel in hex. */
-const READ = `
-local function hex(text) return (text:gsub('.', function(c) return string.format('%02x', c:byte()) end)) end
-local values, time = redis.call('MGET', KEYS[1], KEYS[2]), redis.call('TIME')
-local reply = { values[2] or '', time[1] * 1000000 + time[2], redis.call('PTTL', KEYS[1]), hex(values[1] or '') }
-for i = 3, #KEYS do reply[i + 2] = hex(table.concat(redis.call('LRANGE', KEYS[i], 0, -1))) end
-return reply`;
-
-/**
- * Arguments: the expected value, the new one, the logs, the expiry, the expected marker, and the new one. A full Redis
- * rejects only the first write.
- */
-const SWAP = `
-local function bytes(hex) return (hex:gsub('..', function(h) return string.char(tonumber(h, 16)) end)) end
-local values = redis.call('MGET', KEYS[1], KEYS[2])
-if (values[2] or '') ~= ARGV[#ARGV - 1] or (values[1] or '') ~= bytes(ARGV[1]) then return 0 end
-redis.call('SET', KEYS[1], bytes(ARGV[2]))
-redis.call('SET', KEYS[2], ARGV[#ARGV])
-for i = 3, #KEYS do
-  redis.call('DEL', KEYS[i])
-  for at = 1, #ARGV[i], 32 do redis.call('RPUSH', KEYS[i], bytes(ARGV[i]:sub(at, at + 31))) end
-end
-for i = 1, #KEYS do redis.call('PEXPIREAT', KEYS[i], ARGV[#ARGV - 2]) end
-return 1`;
-
-/** An attempt fails only if a request changes the key between the two scripts. */
+/** An attempt fails only if a request changes the key between the read and the swap. */
 const MAX_ATTEMPTS = 2_000;
 
 export interface AddedKey {
@@ -60,18 +46,35 @@ interface CountSource {
   readonly version: number;
 }
 
-/** The content of a marker: the counts that a key has taken from a source, by their ids. */
-interface MovedCounts {
+/** The content of a marker: the counts, by their ids, as they were when they were last added from a source. */
+interface Marker {
   readonly version?: number;
-  readonly counts: Record<string, { numbers: number[]; log?: string }>;
+  readonly counts: Record<string, { numbers: readonly number[]; log?: string | undefined }>;
   readonly blockedUntil?: number;
   readonly mergedUnits?: number;
 }
 
-type AddOutcome = "added" | "known" | "unused";
-type Reply = [now: number, ttlMs: number, value: string, ...logs: string[]];
+/** The key in memory. Its counts are those of its limits, and then the inactive ones of limits that it had earlier. */
+interface SourceKey {
+  readonly counts: readonly LimitCount[];
+  readonly metadata: KeyMetadata;
+}
 
-/** Adds the units that the key has not taken from this source yet. */
+/** The key in Redis, as it was read. */
+interface TargetKey {
+  readonly now: number;
+  readonly ttlMs: number;
+  readonly markerText: string;
+  readonly marker: Marker;
+  readonly valueHex: string;
+  /** By the id of their count. */
+  readonly logsHex: ReadonlyMap<string, string>;
+}
+
+/** "known" if this version of the source was added before; "unused" if all its counts have expired. */
+type AddOutcome = "added" | "known" | "unused";
+
+/** Adds the units that the key has not received from this source yet. */
 export async function addKey(
   redis: RedisCommands,
   source: CountSource,
@@ -79,107 +82,160 @@ export async function addKey(
 ): Promise<AddOutcome> {
   const metadata = metadataOf(state);
   const counts = [...countsOf(limits, state), ...metadata.inactive];
-  const ends = counts.filter(({ limit }) => isAddable(limit)).map(endOf);
-  const endUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...ends);
-  const logs = counts.filter(isLog).map(({ id }) => `${name}:${id}`);
-  const written = counts.map((count) => [
-    count.id,
-    { numbers: [...count.numbers], log: isLog(count) ? writeLog(count) : undefined },
-  ]);
-  const nextMarker = JSON.stringify({
-    counts: Object.fromEntries(written),
-    blockedUntil: metadata.blockedUntil,
-    mergedUnits: metadata.merged.units,
-    version: source.version,
-  } satisfies MovedCounts);
-  const keys = [name, `${name}:from:${source.id}`, ...logs];
+  const sourceKey = { counts, metadata };
+  const endUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...endsOf(counts));
+  const newMarker = JSON.stringify(createMarker(sourceKey, source.version));
+
+  const logIds = counts.filter(isLog).map(({ id }) => id);
+  const keys = [name, `${name}:from:${source.id}`, ...logIds.map((id) => `${name}:${id}`)];
   const run = (script: string, args: readonly string[]) =>
     redis.send(name, ["EVAL", script, String(keys.length), ...keys, ...args], CALL_TIMEOUT_MS);
+
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-    const [marker, ...reply] = (await run(READ, [])) as [string, ...Reply];
-    const moved: MovedCounts = marker ? JSON.parse(marker) : { counts: {} };
-    if ((moved.version ?? -1) >= source.version) return "known";
-    const [now] = reply;
-    if (endUs <= now) return "unused";
-    const args = argumentsOfSum(reply, counts, metadata, moved);
-    if ((await run(SWAP, [...args, marker, nextMarker])) === 1) return "added";
+    const target = decodeTarget(await run(READ_KEY, []), logIds);
+    const addedVersion = target.marker.version ?? -1;
+    if (addedVersion >= source.version) return "known";
+    if (endUs <= target.now) return "unused";
+
+    const sum = addToTarget(sourceKey, target);
+    const swapped = await run(SWAP_KEY, [
+      target.valueHex,
+      sum.valueHex,
+      ...sum.logsHex,
+      expiryOf(sum.endUs),
+      target.markerText,
+      newMarker,
+    ]);
+    if (swapped === 1) return "added";
   }
   throw new Error(`requests keep changing ${name}; stop the services for a moment`);
 }
 
-/**
- * The sum has the limits of the added key. Other stored counts become inactive, so the next request converts the key as
- * after any change of limits.
- */
-function argumentsOfSum(
-  [now, ttlMs, before, ...logs]: Reply,
-  counts: readonly LimitCount[],
-  metadata: KeyMetadata,
-  moved: MovedCounts,
-): string[] {
-  const stored = readValue(fromHex(before));
-  const others = new Map([...stored.present, ...stored.inactive]);
-  const sums = counts.map((count) => {
-    const numbers = Float64Array.from(others.get(count.id) ?? count.numbers.map(() => 0));
-    const log = isLog(count) ? readLog(logs.shift()!) : undefined;
-    others.delete(count.id);
-    const sum = { ...count, numbers, entries: [log] };
-    // The list may be left over from a count that has ended.
-    if (log && loggedUnitsOf(stateOfCount(sum, now)) === 0) log.clear();
-    const earlier = moved.counts[count.id];
-    const known = {
-      ...count,
-      numbers: count.numbers.map((_, index) => earlier?.numbers[index] ?? 0),
-      entries: [readLog(earlier?.log ?? "")],
-    };
-    addCounts(
-      count.limit,
-      stateOfCount(sum, now),
-      stateOfCount(count, now),
-      stateOfCount(known, now),
-    );
-    return sum;
+function createMarker({ counts, metadata }: SourceKey, version: number): Marker {
+  const countsById = counts.map((count) => {
+    const log = isLog(count) ? encodeLog(count) : undefined;
+    return [count.id, { numbers: [...count.numbers], log }] as const;
   });
-  const { blockedUntil, blockUs } =
-    metadata.blockedUntil > Math.max(stored.blockedUntil, moved.blockedUntil ?? 0)
-      ? metadata
-      : stored;
-  const merged = {
-    units: Math.max(0, metadata.merged.units - (moved.mergedUnits ?? 0)) + stored.merged.units,
-    from: Math.max(metadata.merged.from, stored.merged.from),
-    until: Math.max(metadata.merged.until, stored.merged.until),
+  return {
+    counts: Object.fromEntries(countsById),
+    blockedUntil: metadata.blockedUntil,
+    mergedUnits: metadata.merged.units,
+    version,
   };
-  const ends = sums.filter(({ limit }) => isAddable(limit)).map(endOf);
-  const endUs = Math.max(now + 1_000 * ttlMs, blockedUntil, merged.until, ...ends);
-  const byId = sums.map(({ id, numbers }) => [id, [...numbers]] as const);
-  const inForce = counts.length - metadata.inactive.length;
-  const inactive = new Map([...others, ...byId.slice(inForce)]);
-  const rules = encodeRules(counts.slice(0, inForce).map(({ limit }) => limit));
-  const value = writeValue(rules, {
-    choice: before === "" ? escapeChoice(metadata.choice) : stored.choice,
+}
+
+function decodeTarget(reply: unknown, logIds: readonly string[]): TargetKey {
+  const [markerText, now, ttlMs, valueHex, ...logs] = reply as [
+    string,
+    number,
+    number,
+    string,
+    ...string[],
+  ];
+  const marker: Marker = markerText ? JSON.parse(markerText) : { counts: {} };
+  const logsHex = new Map(logIds.map((id, index) => [id, logs[index] ?? ""]));
+  return { now, ttlMs, markerText, marker, valueHex, logsHex };
+}
+
+/**
+ * Returns the new value of the key, its logs, and the instant at which it ends. The value has the limits of the source.
+ * Other stored counts become inactive, so the next request converts the key as after any change of limits.
+ */
+function addToTarget({ counts, metadata }: SourceKey, target: TargetKey) {
+  const { now, ttlMs, marker } = target;
+  const stored = readValue(fromHex(target.valueHex));
+
+  const storedCounts = new Map([...stored.present, ...stored.inactive]);
+  const sums = counts.map((count) => addCount(count, storedCounts.get(count.id), target));
+  const onlyStored = [...storedCounts].filter(([id]) => !counts.some((count) => count.id === id));
+
+  const presentCount = counts.length - metadata.inactive.length;
+  const presentSums = sums.slice(0, presentCount);
+  const inactive = new Map([...onlyStored, ...numbersById(sums.slice(presentCount))]);
+
+  // The later block wins. One that was added before is not added again.
+  const hasNewBlock =
+    metadata.blockedUntil > Math.max(stored.blockedUntil, marker.blockedUntil ?? 0);
+  const { blockedUntil, blockUs } = hasNewBlock ? metadata : stored;
+  const merged = addMerged(metadata, stored, marker);
+  const endUs = Math.max(now + 1_000 * ttlMs, blockedUntil, merged.until, ...endsOf(sums));
+
+  const value = writeValue(encodeRules(presentSums.map(({ limit }) => limit)), {
+    choice: target.valueHex === "" ? escapeChoice(metadata.choice) : stored.choice,
     blockedUntil,
     blockUs,
     merged,
-    present: new Map(byId.slice(0, inForce)),
+    present: new Map(numbersById(presentSums)),
     inactive,
     inactiveUntil: inactive.size > 0 ? endUs : merged.until,
     ledger: stored.ledger,
   });
-  return [before, toHex(value), ...sums.filter(isLog).map(writeLog), expiryOf(endUs)];
+  return { valueHex: toHex(value), logsHex: sums.filter(isLog).map(encodeLog), endUs };
 }
 
-const writeLog = (count: LimitCount) =>
-  toHex(packDoubles(entriesOf(stateOfCount(count, 0)).flat()));
+/** Returns the stored count plus the units of `count`, less those that the marker has recorded. */
+function addCount(
+  count: LimitCount,
+  storedNumbers: readonly number[] | undefined,
+  { now, marker, logsHex }: TargetKey,
+): LimitCount {
+  const numbers = Float64Array.from(storedNumbers ?? count.numbers.map(() => 0));
+  const log = isLog(count) ? decodeLog(logsHex.get(count.id) ?? "") : undefined;
+  const sum = { ...count, numbers, entries: [log] };
+  // The list in Redis may be left over from a count that has ended.
+  if (log && loggedUnitsOf(stateOfCount(sum, now)) === 0) log.clear();
 
-function readLog(hex: string): EntryLog {
-  const log = new EntryLog();
+  const recorded = marker.counts[count.id];
+  const addedBefore = {
+    ...count,
+    numbers: count.numbers.map((_, index) => recorded?.numbers[index] ?? 0),
+    entries: [decodeLog(recorded?.log ?? "")],
+  };
+
+  addCounts(
+    count.limit,
+    stateOfCount(sum, now),
+    stateOfCount(count, now),
+    stateOfCount(addedBefore, now),
+  );
+  return sum;
+}
+
+/** The merged count is an upper bound for the inactive counts that found no room. */
+function addMerged({ merged }: KeyMetadata, stored: StoredValue, marker: Marker) {
+  const newUnits = Math.max(0, merged.units - (marker.mergedUnits ?? 0));
+  return {
+    units: newUnits + stored.merged.units,
+    from: Math.max(merged.from, stored.merged.from),
+    until: Math.max(merged.until, stored.merged.until),
+  };
+}
+
+function numbersById(counts: readonly LimitCount[]) {
+  return counts.map(({ id, numbers }) => [id, [...numbers]] as const);
+}
+
+function endsOf(counts: readonly LimitCount[]): number[] {
+  return counts.filter(({ limit }) => isAddable(limit)).map(endOf);
+}
+
+/** A log travels as the hex of its doubles: the instant and the units of each entry. */
+function encodeLog(count: LimitCount): string {
+  const entries = entriesOf(stateOfCount(count, 0));
+  return toHex(packDoubles(entries.flat()));
+}
+
+function decodeLog(hex: string): EntryLog {
   const numbers = unpackDoubles(fromHex(hex));
-  for (let at = 0; at < numbers.length; at += 2) log.push(numbers[at]!, numbers[at + 1]!);
+  const log = new EntryLog();
+  for (let index = 0; index < numbers.length; index += 2) {
+    log.push(numbers[index]!, numbers[index + 1]!);
+  }
   return log;
 }
 
-/** As in lua/prelude.lua: rounded up to a second, and one more. */
-const expiryOf = (us: number) => `${Math.ceil(us / 1e6) + 1}000`;
+/** Returns an expiry in milliseconds, as lua/expiry.lua sets it: rounded up to a second, and one more. */
+const expiryOf = (endUs: number) => `${Math.ceil(endUs / 1e6) + 1}000`;
 const isLog = ({ limit }: LimitCount) => limit.algorithm === "sliding-log";
 const fromHex = (hex: string) => Buffer.from(hex, "hex").toString("latin1");
 const toHex = (text: string) => Buffer.from(text, "latin1").toString("hex");

@@ -1,37 +1,63 @@
-/**
- * Registers the node ARGV[1] for ARGV[2] milliseconds (0 removes it) with the roster ARGV[3]. Returns RosterCounts.
- *
- * One sorted set holds both. Roster number n is a member "=roster" with the score -n. Its nodes have the score
- * n × SPAN + their end in milliseconds. So the number of commands grows with neither the nodes nor their policies.
- */
-export const ANNOUNCE = `
-local SPAN = 2 ^ 43
+// The script by which the nodes that share a Redis count each other. Each node announces itself regularly with its
+// roster, a string that lists its policies, and gets the number of live nodes for each roster.
+//
+// One sorted set holds the rosters and the nodes, so that the number of commands grows with neither the nodes nor their
+// policies. Each roster has a number from 1 on, and its nodes have a range of scores to themselves:
+//
+//   member          score
+//   "=" + roster    -number
+//   id of a node    number × SPAN + the instant at which its announcement ends, in milliseconds
+//
+// The script is sent as text with each announcement, so it has no comments.
+
+/** Arguments: the id of the node, how many milliseconds its announcement lasts (0 removes it), and its roster. */
+const READ_ARGUMENTS = `
 local time = redis.call('TIME')
-local now = time[1] * 1000 + math.floor(time[2] / 1000)
-local function score(n, ms) return string.format('%.0f', n * SPAN + ms) end
-local rosters, own = {}, nil
-local stored = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', -1)
-for _, roster in ipairs(stored) do
-  local n = -tonumber(redis.call('ZSCORE', KEYS[1], roster))
-  rosters[n] = roster
-  if roster == '=' .. ARGV[3] then own = n end
+local nowMs = time[1] * 1000 + math.floor(time[2] / 1000)
+local key, node, ttlMs, ownRoster = KEYS[1], ARGV[1], ARGV[2], '=' .. ARGV[3]
+
+local SPAN = 2 ^ 43
+local function scoreOf(number, endMs)
+  return string.format('%.0f', number * SPAN + endMs)
 end
-if ARGV[2] == '0' then
-  redis.call('ZREM', KEYS[1], ARGV[1])
+`;
+
+const READ_ROSTERS = `
+local rosters, ownNumber = {}, nil
+for _, roster in ipairs(redis.call('ZRANGEBYSCORE', key, '-inf', -1)) do
+  local number = -tonumber(redis.call('ZSCORE', key, roster))
+  rosters[number] = roster
+  if roster == ownRoster then
+    ownNumber = number
+  end
+end
+`;
+
+/** A new roster gets a free number. If the numbers have gaps, Lua's `#` still returns one that precedes a free one. */
+const ADD_OR_REMOVE_NODE = `
+if ttlMs == '0' then
+  redis.call('ZREM', key, node)
 else
-  own = own or #rosters + 1
-  rosters[own] = '=' .. ARGV[3]
-  redis.call('ZADD', KEYS[1], -own, rosters[own], score(own, now + ARGV[2]), ARGV[1])
-  redis.call('PEXPIRE', KEYS[1], ARGV[2])
+  ownNumber = ownNumber or #rosters + 1
+  rosters[ownNumber] = ownRoster
+  redis.call('ZADD', key, -ownNumber, ownRoster, scoreOf(ownNumber, nowMs + ttlMs), node)
+  redis.call('PEXPIRE', key, ttlMs)
 end
+`;
+
+/** Also removes the nodes whose announcements have ended, and the rosters that have no node left. */
+const COUNT_NODES = `
 local counts = {}
-for n, roster in pairs(rosters) do
-  redis.call('ZREMRANGEBYSCORE', KEYS[1], score(n, 0), score(n, now))
-  local nodes = redis.call('ZCOUNT', KEYS[1], score(n, 0), score(n + 1, 0))
+for number, roster in pairs(rosters) do
+  redis.call('ZREMRANGEBYSCORE', key, scoreOf(number, 0), scoreOf(number, nowMs))
+  local nodes = redis.call('ZCOUNT', key, scoreOf(number, 0), scoreOf(number + 1, 0))
   if nodes == 0 then
-    redis.call('ZREM', KEYS[1], roster)
+    redis.call('ZREM', key, roster)
   else
-    counts[#counts + 1] = {string.sub(roster, 2), nodes}
+    counts[#counts + 1] = { string.sub(roster, 2), nodes }
   end
 end
 return counts`;
+
+/** Returns RosterCounts: pairs of a roster and its number of nodes. */
+export const ANNOUNCE = `${READ_ARGUMENTS}${READ_ROSTERS}${ADD_OR_REMOVE_NODE}${COUNT_NODES}`;

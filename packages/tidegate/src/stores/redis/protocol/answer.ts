@@ -1,139 +1,216 @@
-// Reads the answers to commands besides plain checks. lua/main.lua documents their numbers.
+// Reads the script's answer to a command of the list, that is to anything but a check of plain limits. The reply is a
+// flat list of numbers, in which strings mark the optional pieces (lua/reply.lua). One answer is:
+//
+//   optional prefix | status | the answer for each part, see part-answer.ts | optional levels
+//
+// A part is one key of the command. The level of a limit is its units in use that no reservation holds. Levels are sent
+// only for policies with thresholds.
 
 import { consumed } from "../../../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { withLimits } from "../../../decisions/create-decision.ts";
 import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
-import type { Command, Outcome, Part } from "../../../ports/store.ts";
+import type { Command, Outcome, Part, PartUsage } from "../../../ports/store.ts";
 import {
   buildOutcome,
   buildUntakenOutcome,
   type NumberReader,
   next,
+  type PartAnswer,
   readPart,
   withCrossings,
 } from "../../part-answer.ts";
 
-const DONE = 1;
-const REUSED_ID = 2;
-const DENIED_BEFORE = 3;
-const ALLOWED_BEFORE = 4;
-const HELD_ALREADY = 5;
-const RECORDED_DENIAL = 6;
+/** Twin of the statuses in lua/reply.lua. */
+const STATUS = {
+  denied: 0,
+  done: 1,
+  /** The id belongs to another request. Nothing follows. */
+  reusedId: 2,
+  // All further ones answer a retry. These have the recorded verdict, with the current states of the keys.
+  deniedBefore: 3,
+  doneBefore: 4,
+  /** A key holds the permit that the take asks for. */
+  heldAlready: 5,
+  // These have the recorded verdict and the recorded states.
+  recordedDenial: 6,
+  recordedDone: 7,
+} as const;
+
+const LEVELS_MARKER = "!";
 
 /** The kind of a command; "peek" for a check that takes nothing. */
-export type AnswerKind = Command["kind"] | "peek";
+type AnswerKind = Command["kind"] | "peek";
 
-const NO_PREFIX = { blockedUs: 0, held: 0, chosen: "" };
-
-/**
- * Reads the reply prefix before an answer, if it has one: the rest of the block, the held units, and the last choice.
- */
-export function readReplyPrefix(reply: NumberReader): typeof NO_PREFIX {
-  const prefix: unknown = reply.numbers[reply.position];
-  if (typeof prefix !== "string") return NO_PREFIX;
-  reply.position += 1;
-  const [blockedUs, held, chosen] = prefix.slice(1).split(" ");
-  return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
+/** The facts for which the answer to a check or to usage has no room. */
+interface ReplyPrefix {
+  /** The rest of the key's block. */
+  readonly blockedUs: number;
+  /** The units that reservations hold. */
+  readonly held: number;
+  /** The plan under which the key was last charged. */
+  readonly chosen: string;
 }
 
-/** Reads the next answer. Undefined if the command's id already belongs to a different request. */
+const NO_PREFIX: ReplyPrefix = { blockedUs: 0, held: 0, chosen: "" };
+
+/** Returns the instant at which the script ran, in microseconds. */
+export function nowOf(reply: NumberReader): number {
+  return reply.numbers[0]!;
+}
+
+/** Reads the next answer. Returns undefined if the command's id already belongs to a different request. */
 export function readAnswer(
   kind: AnswerKind,
   parts: readonly Part[],
   reply: NumberReader,
 ): Outcome | undefined {
-  const states: State[] = [];
-  const outcome = readOutcome(kind, parts, reply, states);
-  const levels = readLevels(parts, reply);
-  return outcome && levels
-    ? withCrossings(outcome, parts, levels, (index) => states[index]!)
-    : outcome;
-}
-
-/** An answer may end with the levels of each part before and after the command. Reads them if it does. */
-function readLevels(
-  parts: readonly Part[],
-  reply: NumberReader,
-): [before: KeyLevels[], after: KeyLevels[]] | undefined {
-  if ((reply.numbers[reply.position] as unknown) !== "!") return undefined;
-  reply.position += 1;
-  const read = () => parts.map(({ policy }) => policy.thresholds?.map(() => next(reply)) ?? []);
-  return [read(), read()];
-}
-
-/** Returns the crossings of a plain check that took `cost` units. Without holds, the state has the levels. */
-export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
-  const { policy, cost } = part;
-  const levels = readLevels([part], reply);
-  const after = levels?.[1][0] ?? mapLimits(policy.limits, state, consumed);
-  return findCrossings(
-    part,
-    levels?.[0][0] ?? after.map((used) => used - cost),
-    after,
-    () => state,
-  );
-}
-
-/** @param states receives the state of each part, unless the answer is repeated: that changes no level. */
-function readOutcome(
-  kind: AnswerKind,
-  parts: readonly Part[],
-  reply: NumberReader,
-  states: State[],
-): Outcome | undefined {
-  const now = reply.numbers[0]!;
   const { chosen } = readReplyPrefix(reply);
   const status = next(reply);
-  if (status === REUSED_ID) return undefined;
-  if (status > REUSED_ID) return readRepeated(kind, parts, status, reply);
-  const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
-  for (const { state } of answers) states.push(state);
-  if (kind === "take") return buildOutcome(parts, answers, now, "store");
-  const outcome = buildUntakenOutcome(parts, answers, {
-    done: status === DONE,
-    at: now,
-    source: "store",
-  });
-  if (kind === "usage") {
-    const holds = Array.from({ length: next(reply) }, () => {
-      return { at: next(reply), held: next(reply), until: Number.POSITIVE_INFINITY };
-    });
-    const { policy } = parts[0]!;
-    const waits = policy.limits.map(() => next(reply));
-    const { state, blockedUs } = answers[0]!;
-    const limits = buildUsage(policy, { state, waits }, holds);
-    return {
-      ...outcome,
-      usage: { limits, blockedUntil: blockedUs && now + blockedUs, chosen, source: "store" },
-    };
+
+  if (status === STATUS.reusedId) {
+    readLevels(parts, reply);
+    return undefined;
   }
-  if (kind !== "peek") return outcome;
-  const decision = withLimits(outcome.decision, parts[0]!.policy, answers[0]!.state);
-  return { ...outcome, decision };
+
+  if (status > STATUS.reusedId) {
+    const outcome = readRetry(kind, parts, status, reply);
+    // A retry changes no level, so no crossing asks for its states.
+    return addCrossings(outcome, parts, [], reply);
+  }
+
+  const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, nowOf(reply)));
+  const outcome =
+    kind === "take"
+      ? buildOutcome(parts, answers, nowOf(reply), "store")
+      : readUntaken({ kind, parts, answers, done: status === STATUS.done, chosen }, reply);
+  return addCrossings(outcome, parts, answers, reply);
 }
 
-/** Reads the answer to a command whose id has a record or a permit already. */
-function readRepeated(
+/** Reads the string "!<blocked us> <held units> <choice>" before an answer, if there is one. */
+export function readReplyPrefix(reply: NumberReader): ReplyPrefix {
+  const prefix: unknown = reply.numbers[reply.position];
+  if (typeof prefix !== "string") return NO_PREFIX;
+
+  reply.position += 1;
+  const [blockedUs, held, chosen] = prefix.slice(1).split(" ");
+  return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
+}
+
+/** An answer to a command that takes nothing, as far as all such answers have the same form. */
+interface UntakenAnswer {
+  readonly kind: AnswerKind;
+  readonly parts: readonly Part[];
+  readonly answers: readonly PartAnswer[];
+  readonly done: boolean;
+  readonly chosen: string;
+}
+
+function readUntaken(
+  { kind, parts, answers, done, chosen }: UntakenAnswer,
+  reply: NumberReader,
+): Outcome {
+  const outcome = buildUntakenOutcome(parts, answers, { done, at: nowOf(reply), source: "store" });
+
+  // Usage and a peek have exactly one part.
+  const part = parts[0]!;
+  const answer = answers[0]!;
+  if (kind === "usage") {
+    return { ...outcome, usage: readUsage(part, answer, chosen, reply) };
+  }
+  if (kind === "peek") {
+    return { ...outcome, decision: withLimits(outcome.decision, part.policy, answer.state) };
+  }
+  return outcome;
+}
+
+/** Reads the numbers that only the answer to usage has: the holds of reservations, and each limit's wait for a unit. */
+function readUsage(
+  { policy }: Part,
+  { state, blockedUs }: PartAnswer,
+  chosen: string,
+  reply: NumberReader,
+): PartUsage {
+  const holdCount = next(reply);
+  const holds = Array.from({ length: holdCount }, () => {
+    const at = next(reply);
+    const held = next(reply);
+    // The script has left out the holds that have ended.
+    return { at, held, until: Number.POSITIVE_INFINITY };
+  });
+  const waits = policy.limits.map(() => next(reply));
+
+  const limits = buildUsage(policy, { state, waits }, holds);
+  const blockedUntil = blockedUs === 0 ? 0 : nowOf(reply) + blockedUs;
+  return { limits, blockedUntil, chosen, source: "store" };
+}
+
+/** Reads the answer to a command whose id has a record or a permit already. lua/answers.lua writes it. */
+function readRetry(
   kind: AnswerKind,
   parts: readonly Part[],
   status: number,
   reply: NumberReader,
 ): Outcome {
+  // The instant of the first answer; for `deniedBefore`, the end of the denial.
   const at = next(reply);
-  const units = next(reply);
-  const leftUs = next(reply);
-  const held = units > 0 ? { units, leftUs } : undefined;
-  const now = status > HELD_ALREADY ? at : reply.numbers[0]!;
+  const permitUnits = next(reply);
+  const permitLeftUs = next(reply);
+  const held = permitUnits > 0 ? { units: permitUnits, leftUs: permitLeftUs } : undefined;
+
+  const hasRecordedStates = status >= STATUS.recordedDenial;
+  const statesAt = hasRecordedStates ? at : nowOf(reply);
   const answers = parts.map(({ policy, cost }) => {
-    const answer = readPart(reply, policy, cost, now);
-    // A recorded answer stays the same, even if the limits would decide differently now. A denial ends at `at`.
-    if (status === DENIED_BEFORE) return { ...answer, wait: Math.max(answer.wait, at - now) };
-    return status === ALLOWED_BEFORE ? { ...answer, wait: 0 } : answer;
+    const answer = readPart(reply, policy, cost, statesAt);
+
+    // The verdict stays the same, even if the current states would decide differently.
+    if (status === STATUS.doneBefore) return { ...answer, wait: 0 };
+    if (status === STATUS.deniedBefore) {
+      return { ...answer, wait: Math.max(answer.wait, at - statesAt) };
+    }
+    return answer;
   });
-  if (status > HELD_ALREADY && kind === "take")
+
+  if (hasRecordedStates && kind === "take") {
     return { ...buildOutcome(parts, answers, at, "store"), held };
-  const done = status !== DENIED_BEFORE && status !== RECORDED_DENIAL;
+  }
+  const done = status !== STATUS.deniedBefore && status !== STATUS.recordedDenial;
   return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held };
+}
+
+/** Reads the levels after an answer, if it has any, and adds the thresholds that the command has crossed. */
+function addCrossings(
+  outcome: Outcome,
+  parts: readonly Part[],
+  answers: readonly PartAnswer[],
+  reply: NumberReader,
+): Outcome {
+  const levels = readLevels(parts, reply);
+  if (levels === undefined) return outcome;
+  return withCrossings(outcome, parts, levels, (index) => answers[index]!.state);
+}
+
+/** Returns the thresholds that a check of plain limits has crossed. The cost of `part` is the units that it took. */
+export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
+  const [sentBefore, sentAfter] = readLevels([part], reply) ?? [];
+
+  // The first stage of the script sends no levels. It runs only keys without held units, so the state has them.
+  const after = sentAfter?.[0] ?? mapLimits(part.policy.limits, state, consumed);
+  const before = sentBefore?.[0] ?? after.map((used) => used - part.cost);
+  return findCrossings(part, before, after, () => state);
+}
+
+function readLevels(
+  parts: readonly Part[],
+  reply: NumberReader,
+): [before: KeyLevels[], after: KeyLevels[]] | undefined {
+  const marker: unknown = reply.numbers[reply.position];
+  if (marker !== LEVELS_MARKER) return undefined;
+  reply.position += 1;
+
+  const readAll = () => parts.map(({ policy }) => policy.thresholds?.map(() => next(reply)) ?? []);
+  const before = readAll();
+  const after = readAll();
+  return [before, after];
 }

@@ -1,76 +1,62 @@
-// One call of the script: commands for any number of keys, those of each key in the order in which they were made.
-// lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are written and read here.
-
-import { longestWait } from "../../../algorithms/decide.ts";
-import { isBucket } from "../../../algorithms/dispatch.ts";
-import { createState } from "../../../algorithms/state/state.ts";
-import { createHinted, withLimits } from "../../../decisions/create-decision.ts";
-import { type Decision, withCrossed } from "../../../decisions/decision.ts";
-import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
+import type { Policy } from "../../../policy/policy.ts";
 import { partsOf, withoutUnit } from "../../../ports/parts.ts";
-import { type Outcome, type Part, SPLIT_AGAIN } from "../../../ports/store.ts";
-import type { NumberReader } from "../../part-answer.ts";
-import { reusedId } from "../../request-identity.ts";
+import { type Part, SPLIT_AGAIN } from "../../../ports/store.ts";
 import type { Shards } from "../shards.ts";
-import { readAnswer, readCrossed, readReplyPrefix } from "./answer.ts";
-import {
-  idOf,
-  type ListedCommand,
-  type Pending,
-  type PendingCheck,
-  writeCommand,
-} from "./command.ts";
-import { type EncodedPolicy, HOUR_US, writePolicy } from "./encode-policy.ts";
+import { readAnswer } from "./answer.ts";
+import { readCheck } from "./check-answer.ts";
+import { deliverAnswer, type Pending, type PendingCheck, rejectPending } from "./command.ts";
+import { type ListedCommand, writeCommand } from "./encode-command.ts";
+import { encodePolicy } from "./encode-policy.ts";
 import { type KeyNames, recordKey, waiterKey } from "./key.ts";
 
 /** A key of the call. */
-interface KeyCommands {
+interface BatchKey {
   readonly key: string;
-  /** Redis key of the policy key. */
+  /** Its name in Redis. */
   readonly name: string;
-  /** Its plain checks. Empty if it is listed. */
+  /** Its checks in the short form. Empty if it is listed. */
   checks: PendingCheck[];
-  /** These as the script reads them, with commas between them. */
-  text: string;
-  /** Position in KEYS. */
+  /** Their costs, with commas between them. */
+  costsText: string;
+  /** Its position in KEYS, from 1. It is set when the call is written. */
   position: number;
-  /** Whether its commands are in the list of the call. */
+  /** Whether its commands are in the list. */
   isListed: boolean;
 }
 
-/** Shared by keys without commands, and by answered groups. Do not write to it. */
-const NONE: never[] = [];
-
-/** The keys with the same limits. */
+/** The keys with the same limits. A policy has several groups if overrides give its keys different limits. */
 interface PolicyGroup {
   readonly policy: Policy;
-  keys: KeyCommands[];
+  keys: BatchKey[];
   /**
-   * The keys after the first, so that a lone check creates no map. V8 has cached the hash of the caller's string; a
-   * Redis name is a new string.
+   * The keys after the first, so that a lone check creates no map. They are found by the caller's string, whose hash V8
+   * has cached; a name in Redis would be a new string.
    */
-  others: Map<string, KeyCommands> | undefined;
+  others: Map<string, BatchKey> | undefined;
 }
 
-/** Arguments of a call before its keys. */
-const HEAD = 3;
+/** Shared by keys without checks, and by answered groups. Do not write to it. */
+const NONE: never[] = [];
 
-const encodedPolicies = new WeakMap<Policy, EncodedPolicy>();
+/** A call begins with EVALSHA, the hash of the script, and the number of keys. */
+const KEY_COUNT_INDEX = 2;
+const ARGUMENTS_BEFORE_KEYS = 3;
+
+const PEEK_COST = -1;
 
 export class ScriptBatch {
   /** Number of commands. A command counts each of its keys. */
   size = 0;
   /** Longest timeout of its policies, in milliseconds. The call is not sent later than that. */
   timeoutMs = 0;
+  /** The function by which its keys were chosen to be on one server, if any. */
+  readonly groupOf: Shards["groupOf"];
+
   readonly #nameOf: KeyNames;
-  /** A policy has several if overrides give its keys different limits. */
   readonly #groups: PolicyGroup[] = [];
   /** All commands, in the order in which they were made. */
   #all: Pending[] = [];
-  /** The commands that need the general form. */
   #listed: ListedCommand[] = [];
-  /** The function by which its keys were chosen to be on one server, if any. */
-  readonly groupOf: Shards["groupOf"];
 
   constructor(nameOf: KeyNames, groupOf?: Shards["groupOf"]) {
     this.#nameOf = nameOf;
@@ -83,62 +69,78 @@ export class ScriptBatch {
    * @returns false if it must go into the next call, because this one has a key of it under other limits.
    */
   add(policy: Policy, key: string, pending: Pending): boolean {
-    const commands = this.#find(policy, key);
-    if (commands === undefined) return false;
-    if (commands.isListed || pending.command !== undefined || !policy.plain)
+    const batchKey = this.#findOrAddKey(policy, key);
+    if (batchKey === undefined) return false;
+    if (batchKey.isListed || pending.command !== undefined || !policy.plain) {
       return this.#addListed(pending, partsFor(policy, key, pending));
-    // An empty list would reserve room for 17 commands with its first one.
-    if (commands.checks.length === 0) commands.checks = [pending];
-    else commands.checks.push(pending);
-    commands.text += `${commands.text === "" ? "" : ","}${pending.isPeek ? -1 : pending.cost}`;
+    }
+
+    const cost = pending.isPeek ? PEEK_COST : pending.cost;
+    if (batchKey.checks.length === 0) {
+      // To push to an empty list would reserve room for 17 checks.
+      batchKey.checks = [pending];
+      batchKey.costsText = `${cost}`;
+    } else {
+      batchKey.checks.push(pending);
+      batchKey.costsText += `,${cost}`;
+    }
+
     this.#all.push(pending);
     this.size += 1;
     return true;
   }
 
   #addListed(pending: Pending, parts: readonly Part[]): boolean {
-    // If one fails, the call has the others without commands, which does nothing.
-    const keys = parts.map(({ policy, key }) => this.#find(policy, key));
-    if (!keys.every((commands) => commands !== undefined)) return false;
-    for (const [index, commands] of keys.entries()) {
-      const { policy, key } = parts[index]!;
-      for (const earlier of commands.checks) {
-        this.#listed.push({
-          pending: earlier,
-          parts: partsFor(policy, key, earlier),
-          keys: [commands],
-        });
-      }
-      commands.checks = NONE;
-      commands.isListed = true;
+    // If one key does not fit, the others stay in the call without commands. That does no harm.
+    const keys = parts.map(({ policy, key }) => this.#findOrAddKey(policy, key));
+    if (!keys.every((batchKey) => batchKey !== undefined)) return false;
+
+    for (const [index, batchKey] of keys.entries()) {
+      this.#moveChecksToList(parts[index]!.policy, batchKey);
     }
     this.#listed.push({ pending, parts, keys });
+
     this.#all.push(pending);
     this.size += parts.length;
     return true;
   }
 
-  /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
-  #find(policy: Policy, key: string): KeyCommands | undefined {
+  #moveChecksToList(policy: Policy, batchKey: BatchKey): void {
+    for (const check of batchKey.checks) {
+      const parts = partsFor(policy, batchKey.key, check);
+      this.#listed.push({ pending: check, parts, keys: [batchKey] });
+    }
+    batchKey.checks = NONE;
+    batchKey.isListed = true;
+  }
+
+  /** Returns undefined if the call has this key under other limits. */
+  #findOrAddKey(policy: Policy, key: string): BatchKey | undefined {
     let ownGroup: PolicyGroup | undefined;
     for (const group of this.#groups) {
       if (group.policy.name !== policy.name) continue;
-      if (group.policy === policy || group.policy.identity === policy.identity) ownGroup = group;
-      else if (findIn(group, key)) return undefined;
+
+      if (group.policy === policy || group.policy.identity === policy.identity) {
+        ownGroup = group;
+      } else if (findKey(group, key)) {
+        return undefined;
+      }
     }
-    const known = ownGroup && findIn(ownGroup, key);
+
+    const known = ownGroup && findKey(ownGroup, key);
     if (known !== undefined) return known;
+
     const name = this.#nameOf(policy.name, key);
-    const commands = { key, name, checks: NONE, text: "", position: 0, isListed: false };
+    const batchKey = { key, name, checks: NONE, costsText: "", position: 0, isListed: false };
     if (ownGroup === undefined) {
-      this.#groups.push({ policy, keys: [commands], others: undefined });
+      this.#groups.push({ policy, keys: [batchKey], others: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
-      return commands;
+    } else {
+      ownGroup.others ??= new Map();
+      ownGroup.others.set(key, batchKey);
+      ownGroup.keys.push(batchKey);
     }
-    ownGroup.others ??= new Map();
-    ownGroup.others.set(key, commands);
-    ownGroup.keys.push(commands);
-    return commands;
+    return batchKey;
   }
 
   /**
@@ -148,59 +150,77 @@ export class ScriptBatch {
    */
   write(sha: string, nowUs: number, mayPack = false): string[] {
     const args = ["EVALSHA", sha, ""];
+
+    // KEYS has three sections, in this order: the keys of the policies, the records, and the logs and permits.
     for (const group of this.#groups) {
-      for (const commands of group.keys) commands.position = args.push(commands.name) - HEAD;
+      for (const batchKey of group.keys) {
+        batchKey.position = appendKey(args, batchKey.name);
+      }
     }
     const list = this.#listed.length === 0 ? undefined : this.#writeList(args);
-    const hour = Math.floor(nowUs / HOUR_US);
-    let policies = "";
-    let endHour: number | false = false;
-    for (const { policy, keys: groupKeys } of this.#groups) {
-      let text = encodedPolicies.get(policy);
-      if (text?.hour !== hour) {
-        text = writePolicy(policy, hour);
-        encodedPolicies.set(policy, text);
-      }
-      if (text.hasCalendar) endHour = hour + 2;
-      policies += policies === "" ? text.json : `,"",${text.json}`;
-      for (const commands of groupKeys) {
-        const count = commands.checks.length;
-        const commandText = commands.text === "1" ? ",true" : `,${commands.text}`;
-        policies += count === 0 ? ",false" : count === 1 ? commandText : `,[${commands.text}]`;
-        if (commands.isListed)
-          for (const suffix of text.suffixes) args.push(commands.name + suffix);
-      }
-    }
-    args[HEAD - 1] = String(args.length - HEAD);
-    args.push(`[${mayPack},${endHour},${policies}]`);
+    const policies = this.#writePolicies(args, nowUs, mayPack);
+
+    args[KEY_COUNT_INDEX] = String(args.length - ARGUMENTS_BEFORE_KEYS);
+    args.push(policies);
     if (list !== undefined) args.push(list);
     return args;
   }
 
-  /** Returns the list of commands as JSON, and appends the Redis keys of their records to `args`. */
+  /** Returns the list as JSON, and appends the Redis keys of its records and waiters to `args`. */
   #writeList(args: string[]): string {
-    const records = new Map<string, number>();
-    const recordOf = (part: Part, id?: string) => {
+    const positions = new Map<string, number>();
+    const findRecord = (part: Part, id?: string) => {
       const name =
         id === undefined
           ? waiterKey(this.#nameOf(part.policy.name, part.key), part.policy.choice)
-          : recordKey(this.#ownerOf(part), id);
-      if (!records.has(name)) records.set(name, args.push(name) - HEAD);
-      return records.get(name)!;
+          : recordKey(this.#ownerOfRecords(part), id);
+      const position = positions.get(name) ?? appendKey(args, name);
+      positions.set(name, position);
+      return position;
     };
+
+    // The list begins with the number of keys that the script reads at once, which is known only afterwards.
     const list: unknown[] = [0];
-    for (const command of this.#listed) writeCommand(list, command, recordOf);
-    list[0] = args.length - HEAD;
+    for (const command of this.#listed) {
+      writeCommand(list, command, findRecord);
+    }
+    list[0] = args.length - ARGUMENTS_BEFORE_KEYS;
     return JSON.stringify(list);
   }
 
-  /** Returns the Redis key to which the records of a part belong. */
-  #ownerOf({ policy, key }: Part): string {
+  /**
+   * Returns the policies and their checks as JSON (lua/policies.lua), and appends the Redis keys of their logs and
+   * permits to `args`. The JSON is joined by hand, because the text of each policy is cached.
+   */
+  #writePolicies(args: string[], nowUs: number, mayPack: boolean): string {
+    let json = "";
+    let calendarsEndHour: number | false = false;
+
+    for (const { policy, keys } of this.#groups) {
+      const encoded = encodePolicy(policy, nowUs);
+      if (encoded.calendarsEndHour !== undefined) calendarsEndHour = encoded.calendarsEndHour;
+      json += json === "" ? encoded.json : `,"",${encoded.json}`;
+
+      for (const batchKey of keys) {
+        json += encodeChecks(batchKey);
+        if (!batchKey.isListed) continue;
+
+        for (const suffix of encoded.suffixes) {
+          args.push(batchKey.name + suffix);
+        }
+      }
+    }
+    return `[${mayPack},${calendarsEndHour},${json}]`;
+  }
+
+  /** Returns the Redis key after which the records of a part are named. All units of a policy key share them. */
+  #ownerOfRecords({ policy, key }: Part): string {
     const shared = this.#nameOf(withoutUnit(policy.name), key);
     if (this.groupOf === undefined) return shared;
+
     // Behind a proxy that ignores hash tags, each unit is a group with a record of its own.
-    const keyName = this.#nameOf(policy.name, key);
-    return keyName === shared || this.groupOf(keyName) === this.groupOf(shared) ? shared : keyName;
+    const own = this.#nameOf(policy.name, key);
+    return own === shared || this.groupOf(own) === this.groupOf(shared) ? shared : own;
   }
 
   /**
@@ -208,122 +228,104 @@ export class ScriptBatch {
    * @throws if the reply is malformed; then no command is answered.
    */
   resolve(numbers: readonly number[]): void {
+    this.#readAnswers(numbers);
+
+    // After a burst, V8 may allocate batches and commands in its old generation. Dead objects there keep young ones
+    // alive, which doubled the time of garbage collection. So drop their references.
+    const all = this.#all;
+    this.#all = [];
+    this.#listed = [];
+    for (const group of this.#groups) {
+      group.keys = NONE;
+      group.others = undefined;
+    }
+
+    for (const pending of all) {
+      deliverAnswer(pending);
+    }
+  }
+
+  #readAnswers(numbers: readonly number[]): void {
+    // The answers follow the time of the reply.
     const reply = { numbers, position: 1 };
+
     for (const { policy, keys } of this.#groups) {
       for (const { key, checks } of keys) {
-        for (const check of checks) check.answer = readCheck(policy, key, check, reply);
+        for (const check of checks) {
+          check.answer = readCheck(policy, key, check, reply);
+        }
       }
     }
+
     for (const { pending, parts } of this.#listed) {
       pending.answer =
         pending.command === undefined
           ? readAnswer(pending.isPeek ? "peek" : "take", parts, reply)?.decision
           : readAnswer(pending.command.kind, parts, reply);
     }
+
     if (reply.position !== numbers.length) {
       throw new Error(`the script returned ${numbers.length} numbers, not ${reply.position}`);
     }
-    // After a burst, V8 may allocate batches and commands in its old generation. Dead objects there keep young ones
-    // alive, which doubled the time of garbage collection. So drop their references.
-    for (const group of this.#groups) {
-      group.keys = NONE;
-      group.others = undefined;
-    }
-    const all = this.#all;
-    this.#all = [];
-    this.#listed = [];
-    for (const pending of all) {
-      const { command, answer, resolve, reject } = pending;
-      if (resolve === undefined) continue;
-      pending.answer = pending.resolve = pending.reject = undefined;
-      if (answer === undefined) reject!(reusedId(idOf(command)));
-      else resolve(answer as Decision & Outcome);
-    }
   }
 
-  /** Passes the commands of single keys to `add`, in their order for each key. The others are rejected. */
+  /**
+   * Takes the batch apart if its keys have turned out to be on different servers. It passes the commands of single keys
+   * to `add`, in their order for each key. A command of several keys is rejected, so that its caller splits it again.
+   */
   dissolve(add: (policy: Policy, key: string, pending: Pending) => void): void {
     const addOrReject = (policy: Policy, key: string, pending: Pending) => {
       try {
         add(policy, key, pending);
       } catch (error) {
-        fail(pending, error);
+        rejectPending(pending, error);
       }
     };
+
     for (const { policy, keys } of this.#groups) {
-      for (const { key, checks } of keys)
-        for (const check of checks) addOrReject(policy, key, check);
+      for (const { key, checks } of keys) {
+        for (const check of checks) {
+          addOrReject(policy, key, check);
+        }
+      }
     }
+
     for (const { pending, parts } of this.#listed) {
-      if (parts.length > 1) fail(pending, SPLIT_AGAIN);
-      else addOrReject(parts[0]!.policy, parts[0]!.key, pending);
+      if (parts.length > 1) {
+        rejectPending(pending, SPLIT_AGAIN);
+      } else {
+        const { policy, key } = parts[0]!;
+        addOrReject(policy, key, pending);
+      }
     }
   }
 
   /** Rejects all commands. */
   reject(error: unknown): void {
-    for (const pending of this.#all) fail(pending, error);
+    for (const pending of this.#all) {
+      rejectPending(pending, error);
+    }
   }
 }
 
-function fail(pending: Pending, error: unknown): void {
-  pending.error = error;
-  pending.reject?.(error);
+/** Returns the position of the new key in KEYS. */
+function appendKey(args: string[], name: string): number {
+  args.push(name);
+  return args.length - ARGUMENTS_BEFORE_KEYS;
 }
 
-function findIn({ keys, others }: PolicyGroup, key: string): KeyCommands | undefined {
+/** Returns the JSON for the checks of a key, after a comma. Redis reads `true` faster than the usual cost of 1. */
+function encodeChecks({ checks, costsText }: BatchKey): string {
+  if (checks.length === 0) return ",false";
+  if (checks.length > 1) return `,[${costsText}]`;
+  return costsText === "1" ? ",true" : `,${costsText}`;
+}
+
+function findKey({ keys, others }: PolicyGroup, key: string): BatchKey | undefined {
   return keys[0]!.key === key ? keys[0] : others?.get(key);
 }
 
 function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[] {
   const { command } = pending;
   return command === undefined ? [{ policy, key, cost: pending.cost }] : partsOf(command);
-}
-
-/** Receives the numbers of each checked key. */
-const state = { ...createState(new Float64Array(MAX_WIDTH), 0) };
-
-function readCheck(
-  policy: Policy,
-  key: string,
-  check: PendingCheck,
-  reply: NumberReader,
-): Decision {
-  const { numbers } = reply;
-  const { numbers: scratch } = state;
-  const now = numbers[0]!;
-  const { blockedUs, held } = readReplyPrefix(reply);
-  const taken = numbers[reply.position]! % 2 !== 0;
-  let offset = 0;
-  let odd = taken ? 1 : 0;
-  for (const limit of policy.limits) {
-    scratch[offset] = now + (numbers[reply.position]! - odd) / 2;
-    reply.position += 1;
-    odd = 0;
-    // A bucket whose units return after whole microseconds needs one number only.
-    scratch[offset + 1] = 0;
-    if (!isBucket(limit) || limit.partUs > 0) {
-      for (let number = 1; number < limit.width; number += 1) {
-        const value = numbers[reply.position]!;
-        scratch[offset + number] = Math.abs(value);
-        reply.position += 1;
-        if (value >= 0) continue;
-        // A negated number is followed only by zeros, which the reply leaves out.
-        scratch.fill(0, offset + number + 1, offset + limit.width);
-        break;
-      }
-    }
-    offset += limit.width;
-  }
-  state.now = now;
-  const { cost, isPeek } = check;
-  const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
-  if (!taken && wait === 0 && !isPeek)
-    throw new Error("the script denied a request within the limits");
-  const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
-  const decision = createHinted(policy, key, state, verdict, held);
-  const crossed =
-    policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
-  if (isPeek) return withLimits(decision, policy, state);
-  return withCrossed(decision, crossed);
 }

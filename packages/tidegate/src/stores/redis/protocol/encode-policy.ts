@@ -1,62 +1,83 @@
-// Writes a policy in the form that lua/main.lua documents. Each number is a value of JSON, which Redis reads in C.
-// To parse the rules in Lua would take longer than the check.
+// Writes a policy as the Redis script reads it in lua/policies.lua:
+//
+//   number of values | header | the values of each limit, and "soft" if it is | "block", microseconds | "watch"
+//
+// The header has the rules, which describe the limits too. But Redis reads JSON in C, and to parse the rules in Lua
+// would take longer than the check.
 
 import { definitionOf } from "../../../algorithms/algorithms.ts";
 import { hasEntries } from "../../../algorithms/dispatch.ts";
 import { countIdOf } from "../../../algorithms/state/stored-rules.ts";
 import type { Policy } from "../../../policy/policy.ts";
 
-/** The boundaries of calendar windows are chosen for a whole hour, the hour before it and the hour after it. */
-export const HOUR_US = 3_600_000_000;
+const HOUR_US = 3_600_000_000;
 
-export interface EncodedPolicy {
+interface EncodedPolicy {
   /** The hour since the epoch for which it was written. */
   readonly hour: number;
-  /** Its values, with commas between them. The first one is their number. */
+  /** Its values, with commas between them. */
   readonly json: string;
-  /** What its logs and permits append to the Redis key of a policy key. */
+  /** What each of its logs and sets of permits appends to the name of a key, to get a Redis key of its own. */
   readonly suffixes: readonly string[];
-  readonly hasCalendar: boolean;
+  /** If it has calendar windows: the hour since the epoch up to which their boundaries are valid. */
+  readonly calendarsEndHour: number | undefined;
 }
 
-export function writePolicy(policy: Policy, hour: number): EncodedPolicy {
+const cache = new WeakMap<Policy, EncodedPolicy>();
+
+/** @param nowUs an estimate of Redis' time. */
+export function encodePolicy(policy: Policy, nowUs: number): EncodedPolicy {
+  const hour = Math.floor(nowUs / HOUR_US);
+  const cached = cache.get(policy);
+  if (cached?.hour === hour) return cached;
+
+  const encoded = encodeForHour(policy, hour);
+  cache.set(policy, encoded);
+  return encoded;
+}
+
+function encodeForHour(policy: Policy, hour: number): EncodedPolicy {
   const { limits, blockUs } = policy;
-  const values: unknown[] = [`${headerOf(policy)}|`];
+
+  // Lua has no time zones, so calendar windows get their boundaries from here. Our estimate of Redis' clock may be off,
+  // so they also cover the hour before and the hour after.
+  const endHour = hour + 2;
+  const span = { fromUs: (hour - 1) * HOUR_US, untilUs: endHour * HOUR_US };
+  const hasCalendar = limits.some(({ algorithm }) => algorithm === "calendar-window");
+
+  const values: unknown[] = [headerOf(policy)];
   const suffixes: string[] = [];
-  const span = { fromUs: (hour - 1) * HOUR_US, untilUs: (hour + 2) * HOUR_US };
   for (const limit of limits) {
     values.push(...definitionOf(limit.algorithm).toLua(limit, span));
     if (hasEntries(limit)) {
-      suffixes.push(`:${countIdOf(limit)}`);
-      values.push(suffixes.at(-1));
+      const suffix = `:${countIdOf(limit)}`;
+      suffixes.push(suffix);
+      values.push(suffix);
     }
     if (limit.soft) values.push("soft");
   }
   if (blockUs > 0) values.push("block", blockUs);
   if (policy.thresholds !== undefined) values.push("watch");
-  return {
-    hour,
-    json: [1 + values.length, ...values].map(jsonOf).join(),
-    suffixes,
-    hasCalendar: limits.some(({ algorithm }) => algorithm === "calendar-window"),
-  };
+
+  const json = [1 + values.length, ...values].map(toShortJson).join();
+  return { hour, json, suffixes, calendarsEndHour: hasCalendar ? endHour : undefined };
 }
 
 /** Writes 60000000 as 6e7: each digit costs Redis about 50 instructions. */
-function jsonOf(value: unknown): string {
+function toShortJson(value: unknown): string {
   return JSON.stringify(value).replace(/(?<=^\d+)0{4,}$/, (zeros) => `e${zeros.length}`);
 }
 
-/** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
+/** Returns the text with which the stored values of a policy begin. Its choice is the plan of the request. */
 function headerOf({ choice, rules }: Policy): string {
-  if (choice === "") return rules;
-  return `${escapeChoice(choice)}@${rules}`;
+  return choice === "" ? `${rules}|` : `${escapeChoice(choice)}@${rules}|`;
 }
 
+/** Percent-encodes every character that the script could take for a separator. */
 export function escapeChoice(choice: string): string {
-  return choice.replace(/[^\w"{}[\]:./-]/g, percentOf);
+  return choice.replace(/[^\w"{}[\]:./-]/g, percentEncode);
 }
 
-function percentOf(character: string): string {
+function percentEncode(character: string): string {
   return `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
 }

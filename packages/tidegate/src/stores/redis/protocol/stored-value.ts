@@ -1,5 +1,12 @@
-// The value of a key in Redis, as lua/states.lua and lua/metadata.lua read and write it. Strings have one character
-// for each byte.
+// Reads and writes the value of a key in Redis outside of the script, for add-key.ts. Twin of lua/keys.lua and
+// lua/metadata.lua. A string here has one character for each byte, and numbers are little-endian doubles.
+//
+//   value      optional metadata | optional "choice@" | counts | optional ledger
+//   metadata   "!" | blockedUntil | blockUs | inactiveUntil | bytes of the rest | merged count | inactive counts
+//   counts     the id of each count, with ";" between them | "|" | the numbers of each count
+//
+// A count is the state of one limit. It is inactive if the key no longer has that limit, and the merged count is an
+// upper bound for those that found no room. The choice is the plan under which the key was last charged.
 
 import type { KeyMetadata } from "../../../algorithms/state/metadata.ts";
 
@@ -9,60 +16,94 @@ type Counts = ReadonlyMap<string, readonly number[]>;
 export interface StoredValue extends Omit<KeyMetadata, "inactive"> {
   readonly present: Counts;
   readonly inactive: Counts;
+  /** Holds and refunds. They are only copied. */
   readonly ledger: string;
 }
 
-/** By the start of a rule. All other rules begin with their width. */
-const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
-const METADATA_BYTES = 33;
-const MERGED_BYTES = 24;
+const DOUBLE_BYTES = 8;
+const METADATA_MARKER = "!";
+const METADATA_HEAD_BYTES = METADATA_MARKER.length + 4 * DOUBLE_BYTES;
+const MERGED_BYTES = 3 * DOUBLE_BYTES;
 
+/** How many numbers a count has, by the first letters of its rule. All other rules begin with that width, as "6cw". */
+const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
+
+/** The empty string is a missing key. */
 export function readValue(value: string): StoredValue {
-  const hasMetadata = value.startsWith("!");
-  const head = hasMetadata ? unpackDoubles(value.slice(1, METADATA_BYTES)) : [];
-  const [blockedUntil = 0, blockUs = 0, inactiveUntil = 0, length = 0] = head;
-  const text = value.slice(METADATA_BYTES, METADATA_BYTES + length);
-  const [units = 0, from = 0, until = 0] = unpackDoubles(text.slice(0, MERGED_BYTES));
-  const rest = value.slice(hasMetadata ? METADATA_BYTES + length : 0);
-  const [chosen = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
-  const [present, ledger] = readCounts(rest.slice(chosen.length));
-  const [inactive] = readCounts(text.slice(MERGED_BYTES));
-  const merged = { units, from, until };
-  return { choice, blockedUntil, blockUs, inactiveUntil, merged, present, inactive, ledger };
+  const { metadata, rest } = readMetadata(value);
+  const [choiceAndSeparator = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
+  const { counts: present, rest: ledger } = readCounts(rest.slice(choiceAndSeparator.length));
+  return { ...metadata, choice, present, ledger };
 }
 
-/** @param rules those of the present counts, by encodeRules(). */
+/** @param rules the ids of the present counts, as encodeRules() writes them. */
 export function writeValue(rules: string, value: StoredValue): string {
   const { choice, blockedUntil, blockUs, inactiveUntil, merged, present, inactive, ledger } = value;
-  const plain = `${choice && `${choice}@`}${rules}|${packDoubles([...present.values()].flat())}${ledger}`;
-  if (blockedUntil === 0 && inactiveUntil === 0) return plain;
-  const counts = `${[...inactive.keys()].join(";")}|${packDoubles([...inactive.values()].flat())}`;
-  const text = packDoubles([merged.units, merged.from, merged.until]) + counts;
-  return `!${packDoubles([blockedUntil, blockUs, inactiveUntil, text.length])}${text}${plain}`;
+
+  const header = choice === "" ? `${rules}|` : `${choice}@${rules}|`;
+  const withoutMetadata = header + packCounts(present) + ledger;
+  if (blockedUntil === 0 && inactiveUntil === 0) return withoutMetadata;
+
+  const inactiveIds = [...inactive.keys()].join(";");
+  const body = `${packDoubles([merged.units, merged.from, merged.until])}${inactiveIds}|${packCounts(inactive)}`;
+  const head = packDoubles([blockedUntil, blockUs, inactiveUntil, body.length]);
+  return METADATA_MARKER + head + body + withoutMetadata;
 }
 
-/** Also returns the text after the counts. */
-function readCounts(text: string): [Counts, string] {
+/** Also returns the text after the metadata. If a value has none, all its numbers are 0. */
+function readMetadata(value: string) {
+  const headBytes = value.startsWith(METADATA_MARKER) ? METADATA_HEAD_BYTES : 0;
+  const head = unpackDoubles(value.slice(METADATA_MARKER.length, headBytes));
+  const [blockedUntil = 0, blockUs = 0, inactiveUntil = 0, bodyBytes = 0] = head;
+
+  const body = value.slice(headBytes, headBytes + bodyBytes);
+  const [units = 0, from = 0, until = 0] = unpackDoubles(body.slice(0, MERGED_BYTES));
+  const inactive = readCounts(body.slice(MERGED_BYTES)).counts;
+
+  return {
+    metadata: { blockedUntil, blockUs, inactiveUntil, merged: { units, from, until }, inactive },
+    rest: value.slice(headBytes + bodyBytes),
+  };
+}
+
+function readCounts(text: string): { counts: Counts; rest: string } {
+  let offset = text.indexOf("|") + 1;
+  // A "~" before an id is a flag of its limit, and no part of the id.
+  const header = text.slice(0, offset).replaceAll("~", "");
+  const ids = header.match(/[^;|]+/g) ?? [];
+
   const counts = new Map<string, number[]>();
-  let at = text.indexOf("|") + 1;
-  const head = text.slice(0, at).replaceAll("~", "");
-  for (const id of head.match(/[^;|]+/g) ?? []) {
-    const rule = id.replace(/^.*=/, "");
-    const end = at + 8 * (WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10));
-    if (!(end <= text.length)) throw new Error("a count in Redis has an unknown format");
-    counts.set(id, unpackDoubles(text.slice(at, end)));
-    at = end;
+  for (const id of ids) {
+    const end = offset + DOUBLE_BYTES * widthOf(id);
+    if (Number.isNaN(end) || end > text.length) {
+      throw new Error("a count in Redis has an unknown format");
+    }
+    counts.set(id, unpackDoubles(text.slice(offset, end)));
+    offset = end;
   }
-  return [counts, text.slice(at)];
+  return { counts, rest: text.slice(offset) };
+}
+
+/** The id of a count is its rule, optionally after a name: "burst=tb,100000,1,50". Returns NaN for an unknown rule. */
+function widthOf(countId: string): number {
+  const rule = countId.replace(/^.*=/, "");
+  return WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10);
+}
+
+function packCounts(counts: Counts): string {
+  return packDoubles([...counts.values()].flat());
 }
 
 export function packDoubles(numbers: readonly number[]): string {
-  const bytes = Buffer.alloc(8 * numbers.length);
-  for (const [index, number] of numbers.entries()) bytes.writeDoubleLE(number, 8 * index);
+  const bytes = Buffer.alloc(DOUBLE_BYTES * numbers.length);
+  for (const [index, number] of numbers.entries()) {
+    bytes.writeDoubleLE(number, DOUBLE_BYTES * index);
+  }
   return bytes.toString("latin1");
 }
 
 export function unpackDoubles(text: string): number[] {
   const bytes = Buffer.from(text, "latin1");
-  return Array.from({ length: bytes.length / 8 }, (_, index) => bytes.readDoubleLE(8 * index));
+  const length = bytes.length / DOUBLE_BYTES;
+  return Array.from({ length }, (_, index) => bytes.readDoubleLE(DOUBLE_BYTES * index));
 }

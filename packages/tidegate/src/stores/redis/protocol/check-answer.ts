@@ -1,0 +1,77 @@
+// Reads the script's answer to a check of plain limits (buckets and windows), and calculates its decision.
+//
+// The answer is the state of each limit, in a short form that lua/plain-checks.lua writes:
+//   - The first number of a state is an instant. It is sent relative to now, and doubled.
+//   - If the cost was taken, the very first number is raised by 1, and so is odd.
+//   - A bucket without fractions of microseconds sends only its first number.
+//   - A negated number is followed only by zeros, which are left out.
+
+import { longestWait } from "../../../algorithms/decide.ts";
+import { isBucket } from "../../../algorithms/dispatch.ts";
+import { createState } from "../../../algorithms/state/state.ts";
+import { createHinted, withLimits } from "../../../decisions/create-decision.ts";
+import { type Decision, withCrossed } from "../../../decisions/decision.ts";
+import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
+import { type NumberReader, next } from "../../part-answer.ts";
+import { nowOf, readCrossed, readReplyPrefix } from "./answer.ts";
+import type { PendingCheck } from "./command.ts";
+
+/** Receives the numbers of each checked key in turn, so that a check allocates no state. */
+const state = { ...createState(new Float64Array(MAX_WIDTH), 0) };
+
+/** Reads the next answer of a reply. */
+export function readCheck(
+  policy: Policy,
+  key: string,
+  { cost, isPeek }: PendingCheck,
+  reply: NumberReader,
+): Decision {
+  const { blockedUs, held } = readReplyPrefix(reply);
+  const taken = reply.numbers[reply.position]! % 2 !== 0;
+  readShortState(policy, reply, taken);
+
+  // The script sends no wait. It follows from the state, by the same arithmetic as in memory.
+  const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
+  if (!taken && wait === 0 && !isPeek) {
+    throw new Error("the script denied a request within the limits");
+  }
+
+  const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
+  const decision = createHinted(policy, key, state, verdict, held);
+  const crossed =
+    policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
+  return isPeek ? withLimits(decision, policy, state) : withCrossed(decision, crossed);
+}
+
+/** Fills `state` from the reply. */
+function readShortState({ limits }: Policy, reply: NumberReader, isTaken: boolean): void {
+  const { numbers } = state;
+  const now = nowOf(reply);
+  state.now = now;
+
+  let start = 0;
+  for (const limit of limits) {
+    const takenBit = isTaken && start === 0 ? 1 : 0;
+    numbers[start] = now + (next(reply) - takenBit) / 2;
+
+    const end = start + limit.width;
+    if (isBucket(limit) && limit.partUs === 0) {
+      numbers[start + 1] = 0;
+    } else {
+      readNumbers(reply, start + 1, end);
+    }
+    start = end;
+  }
+}
+
+function readNumbers(reply: NumberReader, start: number, end: number): void {
+  const { numbers } = state;
+  for (let index = start; index < end; index += 1) {
+    const number = next(reply);
+    numbers[index] = Math.abs(number);
+    if (number < 0) {
+      numbers.fill(0, index + 1, end);
+      return;
+    }
+  }
+}

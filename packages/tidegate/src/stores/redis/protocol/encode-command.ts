@@ -1,0 +1,214 @@
+// Writes a command into the list of a call, which has everything besides the checks of plain limits. The list is flat,
+// and lua/command-list.lua reads it:
+//
+//   command   letter | number of parts | number of arguments | part | part ... | argument | argument ...
+//   part      position of its key in KEYS | cost | shadow mode, or the position of a record
+//
+// A part is one key with its cost. A record is the Redis key that keeps the answer to a command with an id. An absent
+// value is `false`, because Redis reads that in a fifth of the time of a number.
+
+import { createHash } from "node:crypto";
+import { memoize } from "../../../platform/memoize.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import { hasOnlyPermits, isPlainTake, partsOf } from "../../../ports/parts.ts";
+import type { Command, HeldCommand, Part, TakeCommand, TakeWaiter } from "../../../ports/store.ts";
+import { identifyRequest, listText, needsRecords } from "../../request-identity.ts";
+import type { Pending } from "./command.ts";
+import { escapeText } from "./key.ts";
+
+export interface ListedCommand {
+  readonly pending: Pending;
+  readonly parts: readonly Part[];
+  /** By part: its key, with the position in KEYS. */
+  readonly keys: readonly { readonly position: number }[];
+}
+
+/**
+ * Returns the position in KEYS of the record that a part has under an id, and adds that key if it is new. Without an
+ * id, it does so for the key that stores the part's oldest waiter.
+ */
+export type FindRecord = (part: Part, id?: string) => number;
+
+type GiveCommand = Extract<Command, { kind: "give" }>;
+type LetterAndArguments = [letter: string, ...args: unknown[]];
+
+/** Twin of findCommand() in lua/commands.lua. */
+const LETTERS = {
+  take: "t",
+  /** A take that the faster first stage of the script can run. */
+  plainTake: "T",
+  takeOrCharge: "c",
+  peek: "p",
+  give: "g",
+  settle: "s",
+  extend: "e",
+  block: "b",
+  reset: "z",
+  usage: "u",
+} as const;
+
+/** The `takenAt` of the units taken last, since JSON has no Infinity. */
+const TAKEN_LAST = -1;
+
+/** Fills the place of a record's arguments if others follow them. */
+const NO_RECORD = [false, false, false, false];
+
+/** Appends a command to the list of a call. */
+export function writeCommand(list: unknown[], listed: ListedCommand, findRecord: FindRecord): void {
+  const { pending, parts, keys } = listed;
+  const { command } = pending;
+  const [letter, ...args] =
+    command === undefined
+      ? [pending.isPeek || pending.cost === 0 ? LETTERS.peek : LETTERS.take]
+      : encodeArguments(command, findRecord);
+
+  list.push(letter, parts.length, args.length);
+  if (command?.kind === "settle" || command?.kind === "extend") {
+    writeHeldParts(list, listed, command, findRecord);
+  } else {
+    for (const [index, { policy, cost }] of parts.entries()) {
+      list.push(keys[index]!.position, cost, policy.shadow);
+    }
+  }
+  list.push(...args);
+}
+
+/** The record of a reservation may belong to any of its keys, so each part names its own. Each is named only once. */
+function writeHeldParts(
+  list: unknown[],
+  { parts, keys }: ListedCommand,
+  command: HeldCommand,
+  findRecord: FindRecord,
+): void {
+  const hasRecords = needsRecords(command);
+  const named = new Set<number | false>();
+
+  for (const [index, part] of parts.entries()) {
+    const record = hasRecords ? findRecord(part, command.id) : false;
+    list.push(keys[index]!.position, heldCostOf(command, part), named.has(record) ? false : record);
+    named.add(record);
+  }
+}
+
+function heldCostOf({ kind }: HeldCommand, { policy, cost, used }: Part): number | false {
+  if (kind === "settle") return used ?? false;
+
+  // To extend, a cost above 0 must have a permit. But a part in shadow mode may have been allowed without one.
+  return policy.shadow ? 0 : cost;
+}
+
+function encodeArguments(command: Command, findRecord: FindRecord): LetterAndArguments {
+  switch (command.kind) {
+    case "take":
+      return encodeTake(command, findRecord);
+    case "give":
+      return encodeGive(command, findRecord);
+    case "settle":
+      return [LETTERS.settle, escapeText(command.id)];
+    case "extend": {
+      const allArePermits = command.parts.every(({ policy }) => hasOnlyPermits(policy));
+      return [LETTERS.extend, escapeText(command.id), allArePermits];
+    }
+    case "block":
+      return [LETTERS.block, command.forUs];
+    case "unblock":
+      return [LETTERS.block, false];
+    case "reset": {
+      // Lua counts from 1.
+      const onlyLimit = command.only === undefined ? false : command.only + 1;
+      return [LETTERS.reset, onlyLimit, command.previous === true];
+    }
+    case "usage":
+      return [LETTERS.usage];
+  }
+}
+
+/** Twin of readOptions() in lua/take.lua. */
+function encodeTake(command: TakeCommand, findRecord: FindRecord): LetterAndArguments {
+  const { parts, record, waiter, permit = "", freshPermit = false, receiptUs = 0 } = command;
+  if (command.chargeDenied) return [LETTERS.takeOrCharge];
+
+  const hasPlainParts = parts.every(
+    ({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0,
+  );
+  if (isPlainTake(command)) return [hasPlainParts ? LETTERS.plainTake : LETTERS.take];
+
+  const isReservation = record?.holds === true;
+  const isPlainReservation =
+    hasPlainParts && isReservation && receiptUs === record.ttlUs && waiter === undefined;
+  const encoded: LetterAndArguments = [
+    isPlainReservation ? LETTERS.plainTake : LETTERS.take,
+    escapeText(permit),
+    freshPermit,
+    receiptUs || false,
+    ...encodeRecord(command, findRecord),
+  ];
+
+  if (waiter !== undefined) {
+    if (record === undefined) encoded.push(...NO_RECORD);
+    encoded.push(isReservation, encodeWaiter(waiter, parts, findRecord));
+  } else if (isReservation) {
+    encoded.push(true);
+  }
+  return encoded;
+}
+
+/** Twin of readGiveOptions() in lua/give.lua. */
+function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArguments {
+  const { takenAt, receipt, undoes } = command;
+  const lackingUnits = receipt?.units.map((units) => receipt.cost - units);
+  const undoneRecord = undoes && findRecord(undoes.first, undoes.id);
+  const hold = undoes && receipt?.holdAt !== undefined ? [receipt.holdAt, undoes.ttlUs] : undefined;
+
+  return [
+    LETTERS.give,
+    Number.isFinite(takenAt) ? takenAt : TAKEN_LAST,
+    receipt?.marks ?? false,
+    lackingUnits ?? false,
+    undoneRecord ?? false,
+    undoes?.deniedUs ?? 0,
+    hold ?? false,
+    ...encodeRecord(command, findRecord),
+  ];
+}
+
+/**
+ * Returns the four arguments for the record of a command, or none if it has no record. A retry must have the same
+ * request. If its limits have another hash, the recorded numbers are of no use to it.
+ */
+function encodeRecord(command: TakeCommand | GiveCommand, findRecord: FindRecord): unknown[] {
+  const { kind, record } = command;
+  if (record === undefined) return [];
+
+  const parts = partsOf(command);
+  const whole = kind === "take" ? command.whole : undefined;
+  const identity =
+    identifyRequest(kind, parts, undefined) + (whole === undefined ? "" : hashOfList(whole));
+  // The identity of a request for several keys contains their names. Its hash has only letters and digits.
+  const request = parts.length === 1 && whole === undefined ? identity : `m${hashOf(identity)}`;
+
+  const hashes = parts.map(({ policy }) => hashOfLimits(policy)).join("");
+  const limitsHash = parts.length === 1 ? hashes : hashOf(hashes);
+  return [findRecord(parts[0]!, record.id), record.ttlUs, request, limitsHash];
+}
+
+/** Twin of decodeWaiter() in lua/oldest-waiters.lua. A part without `keepUs` takes no turns. */
+function encodeWaiter(
+  waiter: TakeWaiter,
+  parts: readonly Part[],
+  findRecord: FindRecord,
+): unknown[] {
+  const places = parts.flatMap((part) =>
+    part.keepUs === undefined ? [false, 0] : [findRecord(part), part.keepUs],
+  );
+  return [escapeText(waiter.id), waiter.waitedUs, waiter.headStartUs, ...places];
+}
+
+/** Memoized because a list of 256 keys becomes as many takes in a Cluster, each with the whole list. */
+const hashOfList = memoize((whole: readonly Part[]) => `/${hashOf(listText(whole))}`);
+
+const hashOfLimits = memoize(({ identity }: Policy) => hashOf(identity).slice(0, 16));
+
+function hashOf(text: string): string {
+  return createHash("sha1").update(text).digest("hex");
+}
