@@ -1,5 +1,5 @@
 // Decides whether a limit is still "the same" after its list has been edited. If so, it keeps its counts, and the
-// overrides and grants that refer to it. Lua twin, for counts: lua/changed-limits.lua.
+// overrides and grants that refer to it. Lua twin, for counts: lua/same-limit.lua.
 //
 // The id of a limit is its name, or else its unit and period with a slash between them. Some examples:
 //

@@ -1,7 +1,7 @@
 // A store's answer for one part of a command, which is a cost for one key of one policy. This file turns such answers
 // into decisions, and packs them as numbers. The Redis script replies with these numbers, and the records of request
-// ids keep them, because a decision with its receipt would take five times the memory. Lua twin: append() in
-// redis/lua/key-state.lua.
+// ids keep them, because a decision with its receipt would take five times the memory. Lua twin:
+// redis/lua/part-answer.lua.
 //
 //   always          the flags, and the numbers of the key's state
 //   with DETAILS    wait, blockedUs, and for each limit: its wait before the take, the units taken, and their mark

@@ -1,4 +1,4 @@
-// The store that keeps its counts in Redis. lua/main.lua documents the call of its script.
+// The store that keeps its counts in Redis. lua/main.lua introduces its script.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { groupBy } from "../../platform/es2024.ts";
