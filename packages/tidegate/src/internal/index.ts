@@ -17,9 +17,9 @@ export { createUnlimited } from "../decisions/decision.ts";
 export { positiveInteger, validateOptions } from "../options/options.ts";
 export { readBlockMs } from "../policy/block-duration.ts";
 export { EXACT_KEY_WARNING, looksLikePattern } from "../policy/exact-key.ts";
+export type { QueueHints } from "../policy/hints.ts";
 export {
   fieldsOf,
-  type QueueHints,
   rejectOtherFields,
   requestsOf,
   toRequestList,

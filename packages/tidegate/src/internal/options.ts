@@ -54,13 +54,12 @@ export {
 // The keys and the other fields of requests, with their bounds.
 
 export { countedKey, ownCopy } from "../policy/counted-key.ts";
+export type { ReserveHints, WaiterHint } from "../policy/hints.ts";
 export {
   MAX_ID_LENGTH,
   MAX_KEY_LENGTH,
   MAX_LIST_REQUESTS,
-  type ReserveHints,
   rejectBareNumber,
-  type WaiterHint,
 } from "../policy/request.ts";
 
 // Policies and overrides, which the control plane also changes at run time.

@@ -52,61 +52,6 @@ export type Held = { readonly id: string; readonly ttlMs?: number | undefined } 
   | { readonly requests: readonly CheckRequest[] }
 );
 
-/** An internal third argument of `check` and `reserve`, which middlewares pass. */
-export interface QueueHints {
-  /** How long the call may wait for a busy store, unless its timeout is longer. Default: the limiter's time. */
-  readonly maxQueueMs?: number | undefined;
-}
-
-/** For an incoming request. It holds memory while it waits, and its client soon gives up. */
-export const SHORT_QUEUE: QueueHints = { maxQueueMs: 500 };
-
-/** An internal third argument of `reserve`, which schedule() and the client of the service pass. */
-export interface ReserveHints extends QueueHints {
-  /** The caller waits after a denial, which therefore starts no block. It takes turns with other callers that wait. */
-  readonly waiter?: WaiterHint | undefined;
-  /**
-   * The caller asks again if only permits are lacking. Such a denial is `provisional`: it starts no block, and is
-   * not reported.
-   */
-  readonly awaitsPermit?: boolean | undefined;
-  /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
-  readonly newId?: string | undefined;
-}
-
-/**
- * Describes a waiter: a request that tries again after each denial, until it gets its turn. For fairness between nodes,
- * a store records the oldest waiter of each key, and younger ones yield to it. That record is its "position".
- */
-export interface WaiterHint {
-  /** Identifies the limiter, not the request: a limiter keeps the order of its own requests by itself. */
-  readonly id: string;
-  /** Its age, by which waiters are ordered. */
-  readonly waitedMs: number;
-  /** By request: if the call is denied, the time until the next one. With 0, it keeps no position at that key. */
-  readonly keepMs: readonly number[];
-  /** The time since its first denial, if it had one. */
-  readonly deniedMs?: number | undefined;
-  /** The `limitName` of its last denial. It then keeps a position only at the limits with that unit. */
-  readonly waitsFor?: string | undefined;
-  /** How much longer it may wait. Default: for ever. */
-  readonly leftMs?: number | undefined;
-  /** The request has given up behind others that wait for this limit. The call takes nothing, and reports a denial. */
-  readonly deniedBy?: string | undefined;
-  /** With `deniedBy`: the time until its turn would have come. */
-  readonly turnMs?: number | undefined;
-}
-
-/**
- * A waiter yields to an older one only if that is older by this much, or has been denied for this long. Strict turns
- * would leave permits idle after each job.
- */
-export const HEAD_START_MS = 250;
-/** A waiter that asks again later than it has stated keeps its position for this long. */
-export const LATE_MS = 250;
-/** The longest time between two tries for which a waiter can keep its position. */
-export const MAX_KEEP_MS = 10_000;
-
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
 export const MAX_LIST_REQUESTS = 256;
 

@@ -15,9 +15,9 @@ import {
 } from "../../decisions/decision.ts";
 import type { Cost } from "../../limiter.ts";
 import type { Crossing } from "../../policy/crossings.ts";
+import type { WaiterHint } from "../../policy/hints.ts";
 import { costOf } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { WaiterHint } from "../../policy/request.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { PartList } from "../requests/parts.ts";

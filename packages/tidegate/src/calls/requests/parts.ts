@@ -8,11 +8,11 @@
 // A `Policy` here is the store's view: only the limits of one unit.
 
 import type { CheckRequest, KeyRequest, Requests } from "../../limiter.ts";
+import type { QueueHints } from "../../policy/hints.ts";
 import { costOf } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
 import {
   isList,
-  type QueueHints,
   rejectList,
   requestError,
   toRequestList,

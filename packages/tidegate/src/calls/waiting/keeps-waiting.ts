@@ -2,7 +2,7 @@
 // use this rule to tell which denial ends the wait. Normally, only that one is reported to the telemetry.
 
 import { type Decision, isCounted } from "../../decisions/decision.ts";
-import type { WaiterHint } from "../../policy/request.ts";
+import type { WaiterHint } from "../../policy/hints.ts";
 
 /** Whether a waiting job asks again after this decision. */
 export function keepsWaiting(

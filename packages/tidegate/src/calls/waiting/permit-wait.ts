@@ -10,7 +10,8 @@ import type { CheckRequest, Limiter, Requests, ScheduleOptions, Work } from "../
 import { getOrCreate } from "../../platform/collections.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import { type QueueHints, type ReserveHints, toRequestList } from "../../policy/request.ts";
+import type { QueueHints, ReserveHints } from "../../policy/hints.ts";
+import { toRequestList } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
 /** In real time, whatever the limiter's timer is, because the release is on its way through a network. */

@@ -7,7 +7,8 @@
 import type { Decision } from "../../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 import { countedKey } from "../../policy/counted-key.ts";
-import { HEAD_START_MS, MAX_KEEP_MS, validateId, type WaiterHint } from "../../policy/request.ts";
+import { HEAD_START_MS, MAX_KEEP_MS, type WaiterHint } from "../../policy/hints.ts";
+import { validateId } from "../../policy/request.ts";
 import type { Random } from "../../ports/random.ts";
 import type { CallPart, TakeWaiter } from "../../ports/store.ts";
 import type { PartList } from "../requests/parts.ts";

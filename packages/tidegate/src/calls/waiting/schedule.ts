@@ -20,10 +20,10 @@ import type {
 import { isZeroDuration } from "../../options/duration.ts";
 import { validateOptions } from "../../options/options.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
+import type { ReserveHints } from "../../policy/hints.ts";
 import { recordUs } from "../../policy/policy.ts";
 import {
   isList,
-  type ReserveHints,
   requestError,
   requestsOf,
   toRequestList,

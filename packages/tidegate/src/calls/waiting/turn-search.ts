@@ -8,12 +8,8 @@ import { findDeniedIndex } from "../../decisions/combine.ts";
 import { createBlocked, type Decision } from "../../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests } from "../../limiter.ts";
 import { countedKey } from "../../policy/counted-key.ts";
-import {
-  MAX_KEEP_MS,
-  type ReserveHints,
-  toRequestList,
-  type WaiterHint,
-} from "../../policy/request.ts";
+import { MAX_KEEP_MS, type ReserveHints, type WaiterHint } from "../../policy/hints.ts";
+import { toRequestList } from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timer } from "../../ports/timer.ts";
 import type { Reservations } from "../reservations/reservations.ts";

@@ -6,7 +6,7 @@
 import { findDeniedIndex } from "../../decisions/combine.ts";
 import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { Reservation } from "../../limiter.ts";
-import type { WaiterHint } from "../../policy/request.ts";
+import type { WaiterHint } from "../../policy/hints.ts";
 import { denies } from "../../ports/parts.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import { reportDecision } from "../lists/list-decision.ts";

@@ -5,7 +5,7 @@
 // for that long. So a waiter that dies holds up the others for about one pause. See docs/design/waiting.md.
 
 import type { Decision } from "../../decisions/decision.ts";
-import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS, type WaiterHint } from "../../policy/request.ts";
+import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS, type WaiterHint } from "../../policy/hints.ts";
 import type { KeptPositions } from "./kept-positions.ts";
 import type { Waiter } from "./wait-queue.ts";
 

@@ -4,7 +4,7 @@
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
-import type { QueueHints } from "../../policy/request.ts";
+import type { QueueHints } from "../../policy/hints.ts";
 import type { Exchange } from "./exchange.ts";
 import { type Question, requestsOf } from "./question.ts";
 

@@ -5,7 +5,7 @@
 // Only a part with `keepUs` takes turns. That is how long its record lasts after a denial: until the waiter's next try.
 
 import { countedKey, ownCopy } from "../../policy/counted-key.ts";
-import { LATE_MS, MAX_KEEP_MS } from "../../policy/request.ts";
+import { LATE_MS, MAX_KEEP_MS } from "../../policy/hints.ts";
 import type { Part, TakeWaiter } from "../../ports/store.ts";
 import { type RecordBounds, Records, recordName, type StoredRecord } from "./records.ts";
 
