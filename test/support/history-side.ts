@@ -3,7 +3,7 @@
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { wrapStore } from "tidegate/internal";
-import type { Receipt } from "../../packages/tidegate/src/algorithms/state/key-state.ts";
+import type { Receipt } from "../../packages/tidegate/src/algorithms/state/receipts.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";

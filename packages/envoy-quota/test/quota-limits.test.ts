@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
-import { readPolicy } from "tidegate/internal/options";
+import { compileWithoutNode } from "tidegate/internal/options";
 import { quotaLimits } from "tidegate-envoy-quota";
 import { test } from "vitest";
 
@@ -12,7 +12,7 @@ test("several limits become one bucket with the smallest size and the lowest rat
     fixedWindow({ limit: 600, window: "1m" }),
     fixedWindow({ limit: 1, window: "1h", soft: true }),
   ];
-  assert.deepEqual(quotaLimits(readPolicy("api", { limits }, ""))("a", 0), {
+  assert.deepEqual(quotaLimits(compileWithoutNode("api", { limits }))("a", 0), {
     capacity: 10,
     perSecond: 10,
   });
@@ -21,14 +21,10 @@ test("several limits become one bucket with the smallest size and the lowest rat
 test("a block ends with its override", () => {
   const until = 1_800_000_000_000;
   const limitOf = quotaLimits(
-    readPolicy(
-      "api",
-      {
-        limits: [bucket],
-        overrides: [{ key: "a", blocked: true, until }],
-      },
-      "",
-    ),
+    compileWithoutNode("api", {
+      limits: [bucket],
+      overrides: [{ key: "a", blocked: true, until }],
+    }),
   );
   assert.deepEqual(
     [until - 1, until].map((ms) => limitOf("a", 1_000 * ms).perSecond),

@@ -7,6 +7,7 @@ import {
   type CompiledPolicy,
   canonicalKey,
   compilePolicy,
+  compileWithoutNode,
   createPolicy,
   effectText,
   FAILURE_ANSWERS,
@@ -14,7 +15,6 @@ import {
   NAME_PATTERN,
   optionError,
   PARTITIONS,
-  readPolicy,
   readShare,
   show,
   validateName,
@@ -197,7 +197,7 @@ export function policyWith(entries: typeof policyEntries): Schema<PolicyOptions>
     ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
       const read = (list: OverrideOptions[], start?: readonly [string, number]) =>
         attempt(
-          () => readPolicy("p", { limits, plans, overrides: list }, ""),
+          () => compileWithoutNode("p", { limits, plans, overrides: list }),
           without(start ? 4 : 2, report, start),
         );
       if (read([]) === undefined || isWrong(["plans"])) return;

@@ -13,9 +13,10 @@ import { fc } from "tidegate-test-support/fast-check";
 import type { ComparedStore } from "tidegate-test-support/hold-equal";
 import { test } from "vitest";
 import { createLimitSet } from "../../../packages/tidegate/src/policy/limit-set.ts";
+import { readLimits } from "../../../packages/tidegate/src/policy/named-limits.ts";
 import { createChooser, createPlans } from "../../../packages/tidegate/src/policy/plans.ts";
-import { type Policy, readLimits } from "../../../packages/tidegate/src/policy/policy.ts";
-import { readBase } from "../../../packages/tidegate/src/policy/policy-options.ts";
+import type { Policy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { readBase } from "../../../packages/tidegate/src/policy/policy-settings.ts";
 import {
   createServerClock,
   type ManualClock,

@@ -5,8 +5,8 @@ import type { OverrideOptions, PolicyOptions } from "tidegate";
 import {
   type CompiledPolicy,
   canonicalKey,
+  compileWithoutNode,
   type PolicyIds,
-  readPolicy,
   readPolicyIds,
 } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
@@ -48,7 +48,7 @@ export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePo
   let table: CompiledPolicy["overrides"] | undefined;
   for (const written of options.overrides ?? []) {
     // Pin the override to the file's limits, so that it replaces the same limit even after the policy is changed.
-    if (written.limits) table ??= readPolicy(name, { limits, plans }, "").overrides;
+    if (written.limits) table ??= compileWithoutNode(name, { limits, plans }).overrides;
     const override = table?.pin(written) ?? written;
     overrides.set(canonicalKey(override.key), override);
     digest.update(JSON.stringify([override.key, defineOverride(override)]));

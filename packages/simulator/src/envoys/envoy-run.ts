@@ -1,6 +1,6 @@
 // Runs a configuration with `envoys`: simulated Envoys decide the requests, by the shares that real quota nodes assign.
 
-import { readPolicy } from "tidegate/internal/options";
+import { compileWithoutNode } from "tidegate/internal/options";
 import {
   COUNTED_MS,
   memoryClaimLog,
@@ -45,7 +45,7 @@ export class EnvoyRun {
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
     const failovers = listFailovers(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
-    const limit = quotaLimits(readPolicy(POLICY, configuration.options, ""))("", 0);
+    const limit = quotaLimits(compileWithoutNode(POLICY, configuration.options))("", 0);
     this.#subject = subject;
     this.#time = time;
     this.#store = store;

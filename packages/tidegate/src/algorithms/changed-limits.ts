@@ -1,25 +1,21 @@
 // Converts the state of a key when its limits change, as by an edit or another plan. The state under one limit is a
-// "count". A new limit continues the count of the same limit (same-limit.ts) if both are of one family, which means
-// that they differ only in their numbers. Every other count becomes inactive: the key keeps it until it expires, so
-// that undoing the change hands out no fresh units.
+// "count". No change may hand out fresh units that the key has already used, so there are three rules:
 //
-//   a key has used 80 of 100 a day, and gets    the limit starts with               the 80 then
-//   150 a day                                   80                                  are in use
-//   50 an hour: another family                  0                                   are inactive
-//   the daily limit back                        its inactive count                  are in use
-//   a name for the limit                        80                                  are also inactive, under the old id
-//   the old id back                             the fuller of these two counts      are in use
-//   a bucket of 50, if the 100 were a bucket    50                                  are also inactive
-//   its 17th other limit in a row               at most the units of `merged`       may be in `merged`
+// 1. A limit continues the count of its earlier version. A key has used 80 of 100 a day, and gets 150 a day: it has
+//    70 left. compare-limits.ts decides which limit is an earlier version.
+// 2. A count that is not replaced becomes "inactive": the key keeps it until it expires. The key gets 50 an hour
+//    instead, which starts at 0. If the daily limit comes back on that day, it has its 80 again.
+// 3. A key keeps at most 16 inactive counts. Further ones are merged into one upper bound, and a limit that finds no
+//    count of its own starts with that.
 //
 // Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
 
-import { moveCalendarWindow, movedMark } from "./calendar-window/arithmetic.ts";
+import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
+import { hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
 import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";
-import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
 import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
 import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
-import { freshState, type Receipt, TAKEN_LAST } from "./state/key-state.ts";
+import { freshState } from "./state/key-state.ts";
 import {
   advanceMetadata,
   endOf,
@@ -31,7 +27,7 @@ import {
   usedOf,
 } from "./state/metadata.ts";
 import { mapLimits, type State, stateOfLimit } from "./state/state.ts";
-import { countIdOf, storedIdOf } from "./state/stored-rules.ts";
+import { countIdOf } from "./state/stored-rules.ts";
 import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
 
 /** Maximum number of inactive counts of a key. Further ones are merged. */
@@ -60,22 +56,21 @@ export function carryOver(
     const state = stateOfLimit(after, carried, index);
     const previous = active[kept[index]!];
 
-    // The usual case: the stored numbers mean the same under the new limit.
+    // The usual case: the limit has kept its id and the format of its numbers, so they need no conversion.
     if (previous?.id === countIdOf(limit)) {
       moveInto(state, isPeek ? withCopiedEntries(previous) : previous);
       inactive.delete(previous);
       continue;
     }
 
-    const candidates = unexpired.filter((count) => count === previous || isCountOf(count, limit));
-    if (candidates.length === 0) {
-      // The limit may have had a count that was merged, so it starts with the upper bound of those.
+    // Besides the count of its earlier version, the limit may have an inactive one from the last time it applied.
+    const candidates = unexpired.filter((count) => count === previous || belongsTo(count, limit));
+    if (candidates.length > 0) {
+      const replaced = continueFullest(candidates, limit, state);
+      for (const count of replaced) inactive.delete(count);
+    } else {
       raise(limit, state, Math.min(mergedUnitsAt(metadata.merged, now), limit.limit));
-      continue;
     }
-
-    const replaced = continueFullest(candidates, limit, state);
-    for (const count of replaced) inactive.delete(count);
   }
   return { ...carried, metadata: withInactive(metadata, [...inactive], now) };
 }
@@ -93,54 +88,8 @@ export function countsOf(limits: readonly CompiledLimit[], keyState: State): Lim
   });
 }
 
-/** Returns, for each limit of `after`, the index of the limit of `before` whose count it keeps, or -1. */
-export function keptCounts(
-  before: readonly CompiledLimit[],
-  after: readonly CompiledLimit[],
-): number[] {
-  const change = { before: before.map(identityOf), after: after.map(identityOf) };
-  return change.after.map((next, index) => {
-    const from = change.before.findIndex((old) => isSameLimit(old, next, change));
-    const isKept = from >= 0 && familyOf(before[from]!) === familyOf(after[index]!);
-    return isKept ? from : -1;
-  });
-}
-
-function identityOf(limit: CompiledLimit): LimitIdentity {
-  // The limits of a state all count one unit, so only permits need to be told apart.
-  const unit = isPermits(limit) ? "permits" : "";
-  return { id: storedIdOf(limit), unit, period: paceOf(limit), isOwnRule: limit.isOwnRule };
-}
-
-/** Returns a string that is equal for limits that can share a count. */
-function familyOf(limit: CompiledLimit): string {
-  switch (limit.algorithm) {
-    case "token-bucket":
-    case "leaky-bucket":
-      return "bucket";
-    // A small sliding window is counted as a log.
-    case "sliding-window":
-    case "sliding-log":
-      return `sliding ${limit.windowUs}`;
-    case "calendar-window":
-      return limit.period;
-    default:
-      return limit.rule;
-  }
-}
-
-/** Returns a string that is equal for limits whose units return in the same time. */
-function paceOf(limit: CompiledLimit): string {
-  // A store has the rate of a bucket, but not the period in which it was written.
-  return isBucket(limit) ? `${limit.units}/${limit.periodUs}` : familyOf(limit);
-}
-
-function isCountOf(count: LimitCount, limit: CompiledLimit): boolean {
-  return hasSameId(count.limit, limit) && familyOf(count.limit) === familyOf(limit);
-}
-
-function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
-  return a.id === b.id || storedIdOf(a) === storedIdOf(b);
+function belongsTo(count: LimitCount, limit: CompiledLimit): boolean {
+  return hasSameId(count.limit, limit) && hasSameFamily(count.limit, limit);
 }
 
 /**
@@ -153,14 +102,16 @@ function continueFullest(counts: LimitCount[], limit: CompiledLimit, state: Stat
   const fullest = byUse[0]!;
   continueCount(fullest, limit, state);
 
-  // A smaller bucket cannot hold the whole count. That count must stay, or each undo would hand out the difference.
+  // A bucket of 50 cannot hold a count of 80. That count must stay, or each undo would hand out the difference.
   const overflows =
     isBucket(limit) && fullest.limit.rule !== limit.rule && usedOf(fullest, now) > limit.limit;
   const covered = overflows ? byUse.slice(1) : byUse;
+
+  // A count with another id, as before the limit got a name, stays too, in case that id comes back.
   return covered.filter((count) => hasSameId(count.limit, limit));
 }
 
-/** Fills the empty state of a limit with a count of its family. */
+/** Fills the empty state of a limit with a count, and converts that if it has another format. */
 function continueCount(count: LimitCount, limit: CompiledLimit, state: State): void {
   const old = count.limit;
   const oldState = stateOfCount(count, state.now);
@@ -206,10 +157,12 @@ function withInactive(metadata: KeyMetadata, counts: LimitCount[], now: number):
 
 /** Returns the count that expires first. Permits come last, because an upper bound cannot stand in for them. */
 function findNextToMerge(counts: readonly LimitCount[]): LimitCount {
-  const ends = counts.map((count) => (isPermits(count.limit) ? 2 ** 53 : endOf(count)));
+  const afterAnyEnd = 2 ** 53;
+  const ends = counts.map((count) => (isPermits(count.limit) ? afterAnyEnd : endOf(count)));
   return counts[ends.indexOf(Math.min(...ends))]!;
 }
 
+/** Raises the upper bound `merged` so that it also covers `count`. */
 function mergeCount(merged: MergedCount, count: LimitCount, now: number): MergedCount {
   return {
     units: Math.max(mergedUnitsAt(merged, now), usedOf(count, now)),
@@ -219,51 +172,9 @@ function mergeCount(merged: MergedCount, count: LimitCount, now: number): Merged
   };
 }
 
+/** The bound is `units` until the instant `from`, and then falls evenly to 0 at `until`. */
 function mergedUnitsAt({ units, from, until }: MergedCount, now: number): number {
   if (now >= until) return 0;
   if (now <= from) return units;
   return Math.ceil(units * ((until - now) / (until - from)));
-}
-
-/**
- * Converts a receipt, the record by which units are given back, from the limits `before` to the limits `after`. Only a
- * limit that has kept its count gets units back.
- */
-export function carryReceipt(
-  before: readonly CompiledLimit[],
-  { cost, units, marks }: Receipt,
-  after: readonly CompiledLimit[],
-): Receipt {
-  const kept = keptCounts(before, after);
-  return {
-    cost,
-    units: kept.map((from) => units[from] ?? 0),
-    marks: kept.map((from, index) =>
-      from < 0 ? 0 : carryMark(before[from]!, marks[from]!, after[index]!),
-    ),
-  };
-}
-
-function carryMark(old: CompiledLimit, mark: number, limit: CompiledLimit): number {
-  // The mark of a bucket is the instant by which its units return, so it is void at another rate.
-  if (paceOf(old) !== paceOf(limit)) return TAKEN_LAST;
-
-  const isMovedCalendar = limit.algorithm === "calendar-window" && old.rule !== limit.rule;
-  return isMovedCalendar ? movedMark(mark) : mark;
-}
-
-/** Whether a state means the same under both lists, so that it needs no conversion. */
-export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
-  if (a === b) return true;
-  return a.length === b.length && a.every((limit, index) => isSameRule(limit, b[index]!));
-}
-
-function isSameRule(a: CompiledLimit, b: CompiledLimit): boolean {
-  return a.rule === b.rule && a.isOwnRule === b.isOwnRule && hasSameId(a, b);
-}
-
-/** Whether both lists decide alike on any state. */
-export function sameLimits(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
-  if (!sameRules(a, b)) return false;
-  return a.every(({ limit, soft }, index) => limit === b[index]!.limit && soft === b[index]!.soft);
 }

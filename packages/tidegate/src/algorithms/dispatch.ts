@@ -18,14 +18,12 @@ import {
   giveCalendarWindow,
   lastingCalendarWindow,
   resetAfterCalendarWindow,
-  setCalendarWindow,
   waitCalendarWindow,
 } from "./calendar-window/arithmetic.ts";
 import { WINDOW_START } from "./calendar-window/calendar.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
-  followClockConcurrency,
   heldUnitsOf,
   resetAfterConcurrency,
   takeConcurrency,
@@ -35,18 +33,16 @@ import {
   advanceFixedWindow,
   type FixedWindowLimit,
   startFixedWindow,
-  startsOnRequest,
 } from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
 import {
   advanceSlidingLog,
   chargeSlidingLog,
-  followClockSlidingLog,
   giveSlidingLog,
   lastingSlidingLog,
   loggedUnitsOf,
   newestTimeOf,
-  oldestTimeOf,
+  nextUnitAfterSlidingLog,
   resetAfterSlidingLog,
   type SlidingLogLimit,
   takeSlidingLog,
@@ -68,7 +64,6 @@ import {
   advanceTokenBucket,
   chargeTokenBucket,
   consumedTokenBucket,
-  followClockTokenBucket,
   fullAtOf,
   giveTokenBucket,
   raiseTokenBucket,
@@ -81,7 +76,6 @@ import {
   countOf,
   giveCount,
   MAX_COUNT,
-  moveCount,
   startOfCount,
   takeCount,
   waitCount,
@@ -216,10 +210,19 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
 
 /** Returns a number by which give() finds the units just taken, such as the start of their window. */
 export function markOf(limit: CompiledLimit, state: State): number {
-  if (isBucket(limit)) return fullAtOf(state);
-  if (isPermits(limit)) return heldUnitsOf(state);
-  if (limit.algorithm === "sliding-log") return newestTimeOf(state);
-  return startOfCount(state);
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return fullAtOf(state);
+    case "fixed-window":
+    case "sliding-window":
+    case "calendar-window":
+      return startOfCount(state);
+    case "sliding-log":
+      return newestTimeOf(state);
+    case "concurrency":
+      return heldUnitsOf(state);
+  }
 }
 
 /**
@@ -304,10 +307,7 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
  */
 export function nextUnitAfterUs(limit: CompiledLimit, state: State): number {
   if (limit.algorithm === "sliding-window") return waitSlidingWindow(limit, state, 1);
-
-  // If a log is above its limit, the expiry of the oldest entry may not be enough, so its wait is unknown here.
-  const isFullLog = limit.algorithm === "sliding-log" && loggedUnitsOf(state) === limit.limit;
-  return isFullLog ? oldestTimeOf(state) + limit.windowUs - state.now : 0;
+  return limit.algorithm === "sliding-log" ? nextUnitAfterSlidingLog(limit, state) : 0;
 }
 
 /**
@@ -325,74 +325,6 @@ export function lasting(limit: CompiledLimit, state: State): number {
     default:
       advance(limit, state);
       return consumed(limit, state);
-  }
-}
-
-/** A step of the wall clock, forward or back, as opposed to time that has passed. */
-export interface ClockStep {
-  /** The size of the step; negative for a step back. */
-  readonly us: number;
-  /** The time before the step. */
-  readonly from: number;
-  /** Up to this time, a step forward only undoes earlier steps back. If it undoes none, this is not after `from`. */
-  readonly undoneTo: number;
-}
-
-/**
- * Adapts a state, which need not be advanced, to a step of the wall clock. Buckets, logs and permits go by the time
- * that passes, so their instants move with the step. Windows keep to the wall clock, but take their counts along if a
- * step back is undone. Otherwise a clock that jumps back and forth would open a new window each time.
- */
-export function followClock(limit: CompiledLimit, state: State, step: ClockStep): void {
-  const { us } = step;
-  switch (limit.algorithm) {
-    case "fixed-window":
-    case "sliding-window":
-      followClockWindow(limit, state, step);
-      break;
-    case "calendar-window":
-      followClockCalendar(limit, state, step);
-      break;
-    case "token-bucket":
-    case "leaky-bucket":
-      followClockTokenBucket(state, us);
-      break;
-    case "concurrency":
-      followClockConcurrency(state, us);
-      break;
-    case "sliding-log":
-      followClockSlidingLog(state, us);
-      break;
-  }
-}
-
-function followClockWindow(
-  limit: CompiledLimit,
-  state: State,
-  { from, undoneTo }: ClockStep,
-): void {
-  const isUndoing = undoneTo > from;
-  const isWindowAhead = startOfCount(state) > from;
-  if (!isUndoing || isWindowAhead) return;
-
-  advance(limit, { ...state, now: from });
-  if (startsOnRequest(limit)) {
-    // Such a window is not aligned to the wall clock, so it moves by exactly the time that is undone.
-    moveCount(state, startOfCount(state) + undoneTo - from);
-  } else {
-    moveCount(state, windowStart(limit, undoneTo));
-  }
-}
-
-function followClockCalendar(
-  limit: CalendarWindowLimit,
-  state: State,
-  { from, undoneTo }: ClockStep,
-): void {
-  const end = calendarEndOf(state);
-  const wasCurrent = startOfCount(state) <= from && from < end;
-  if (wasCurrent && end <= undoneTo) {
-    setCalendarWindow(limit, state, undoneTo);
   }
 }
 
@@ -416,11 +348,18 @@ export function raise(limit: CompiledLimit, state: State, used: number): void {
 
 /** Returns the start of the window that contains `now`. A bucket or a log is divided like a sliding window. */
 export function windowStart(limit: CompiledLimit, now: number): number {
-  if (limit.algorithm === "calendar-window") {
-    return limit.calendar.boundariesAround(now)[WINDOW_START]!;
+  switch (limit.algorithm) {
+    case "calendar-window":
+      return limit.calendar.boundariesAround(now)[WINDOW_START]!;
+    case "fixed-window":
+      return startFixedWindow(limit, now);
+    case "sliding-window":
+    case "sliding-log":
+    case "token-bucket":
+    case "leaky-bucket":
+    case "concurrency":
+      return startSlidingWindow(limit, now);
   }
-  if (limit.algorithm === "fixed-window") return startFixedWindow(limit, now);
-  return startSlidingWindow(limit, now);
 }
 
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */

@@ -3,7 +3,6 @@
 
 import { MAX_UNITS } from "../options/options.ts";
 import type { Crossing } from "../policy/crossings.ts";
-import { BLOCKED } from "../policy/policy.ts";
 
 /**
  * Where a decision comes from.
@@ -31,6 +30,9 @@ export type Source =
 export function isCounted({ source }: Pick<Decision, "source">): boolean {
   return source !== "fail-open" && source !== "fail-closed" && source !== "overload";
 }
+
+/** The `limitName` in the decisions for blocked keys. */
+export const BLOCKED = "blocked";
 
 /** Whether a decision describes a block, and not one of the key's limits. */
 export function isBlocked({ limit, limitName }: Pick<Decision, "limit" | "limitName">): boolean {

@@ -9,7 +9,7 @@ import {
   windowEnd,
 } from "../algorithms/dispatch.ts";
 import { startsOnRequest } from "../algorithms/fixed-window/arithmetic.ts";
-import { heldOf, type KeyHold, startOf, takesBack } from "../algorithms/state/holds.ts";
+import { type KeyHold, periodStartOf, sumHeldUnits, takesBack } from "../algorithms/state/holds.ts";
 import { formatInstant, mapLimits, type State } from "../algorithms/state/state.ts";
 import type { Policy } from "../policy/policy.ts";
 
@@ -60,11 +60,11 @@ export function buildUsage(
   const { now } = peeked.state;
 
   return mapLimits(limits, peeked.state, (limit, state) => {
-    const periodStart = startOf(limit, state);
+    const periodStart = periodStartOf(limit, state);
 
     // The state does not tell spent units from held ones. All units of a concurrency limit are held, as permits.
     const taken = consumed(limit, state);
-    const reserved = takesBack(limit) ? Math.min(heldOf(holds, now, periodStart), taken) : 0;
+    const reserved = takesBack(limit) ? Math.min(sumHeldUnits(holds, now, periodStart), taken) : 0;
     const held = isPermits(limit) ? taken : reserved;
     const used = isPermits(limit) ? 0 : taken - reserved;
 

@@ -41,7 +41,7 @@ export {
 // Limits: their validation, their ids, and their description in words.
 
 export { hasTrait } from "../algorithms/algorithms.ts";
-export { keptCounts } from "../algorithms/changed-limits.ts";
+export { keptCounts } from "../algorithms/compare-limits.ts";
 export { derivedName } from "../algorithms/limit-id.ts";
 export { compileLimits, MAX_LIMITS, readLimitId, validateLimit } from "../algorithms/limits.ts";
 export {
@@ -64,7 +64,11 @@ export {
 
 // Policies and overrides, which the control plane also changes at run time.
 
-export { type CompiledPolicy, compilePolicy, readPolicy } from "../policy/compile-policy.ts";
+export {
+  type CompiledPolicy,
+  compilePolicy,
+  compileWithoutNode,
+} from "../policy/compile-policy.ts";
 export type { LimitSet } from "../policy/limit-set.ts";
 export {
   followId,
@@ -73,12 +77,7 @@ export {
   readPolicyIds,
 } from "../policy/overrides/followed-limits.ts";
 export { effectText, validateOverride, writtenLimits } from "../policy/overrides/overrides.ts";
-export {
-  createPolicy,
-  DEFAULT_TIMEOUT_MS,
-  MAX_RECORD_MS,
-  MAX_TIMEOUT_MS,
-} from "../policy/policy.ts";
+export { createPolicy } from "../policy/policy.ts";
 export {
   COORDINATIONS,
   dependsOnNodes,
@@ -87,6 +86,7 @@ export {
   PARTITIONS,
   POLICY_OPTIONS,
 } from "../policy/policy-options.ts";
+export { DEFAULT_TIMEOUT_MS, MAX_RECORD_MS, MAX_TIMEOUT_MS } from "../policy/policy-settings.ts";
 export { readShare } from "../policy/thresholds.ts";
 
 // The kinds of decisions, and the metrics that the service shares with "tidegate/opentelemetry".

@@ -5,7 +5,7 @@
 // 83 to 85 does not. See docs/design/algorithms.md.
 
 import { type CompiledLimit, windowEnd, windowStart } from "../algorithms/dispatch.ts";
-import { startOf } from "../algorithms/state/holds.ts";
+import { periodStartOf } from "../algorithms/state/holds.ts";
 import { formatInstant, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import type { Policy } from "./policy.ts";
 
@@ -96,7 +96,7 @@ function createCrossing(
 }
 
 function periodOf(limit: CompiledLimit, state: State): { start: number; end: number } {
-  const ownStart = startOf(limit, state);
+  const ownStart = periodStartOf(limit, state);
   if (ownStart !== undefined) return { start: ownStart, end: windowEnd(limit, state) };
 
   // A sliding window or a log has no periods, so it reports those of a fixed window of its length.

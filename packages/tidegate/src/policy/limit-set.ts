@@ -3,8 +3,9 @@
 // The limits of a set may count different units, such as requests and tokens. But a store takes the same cost from all
 // limits that it decides together. So the set is split into one `Policy` for each unit: "chat" and "chat/tokens".
 
-import { buildPolicy, isNever, type NamedLimits, type Policy } from "./policy.ts";
-import type { PolicyBase } from "./policy-options.ts";
+import type { NamedLimits } from "./named-limits.ts";
+import { buildPolicy, isNever, type Policy } from "./policy.ts";
+import type { PolicyBase } from "./policy-settings.ts";
 import type { Cost } from "./request.ts";
 
 /** Where a list of limits comes from. */

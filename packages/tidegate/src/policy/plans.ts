@@ -12,7 +12,7 @@ import { didYouMean, isRecord, joinWords, optionError, validateName } from "../o
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
 import { memoize } from "../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
-import { readLimits } from "./policy.ts";
+import { readLimits } from "./named-limits.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import { type LimitChoice, requestError } from "./request.ts";
 

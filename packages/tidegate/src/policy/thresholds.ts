@@ -4,7 +4,12 @@
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { optionError } from "../options/options.ts";
 import type { FieldName } from "../options/problem.ts";
-import type { PolicyBase } from "./policy-options.ts";
+import type { PolicyOptions } from "./policy-options.ts";
+
+interface WrittenPolicy {
+  readonly name: string;
+  readonly settings: Pick<PolicyOptions, "thresholds">;
+}
 
 /** Maximum number of thresholds of one limit. */
 const MAX_SHARES = 10;
@@ -25,7 +30,7 @@ export function isQuota({ algorithm }: CompiledLimit): boolean {
  * Checks that `thresholds` is an object whose keys name quotas. resolveThresholds() checks its values.
  * @param quotaNames the names of all windows and logs of the policy and its plans.
  */
-export function validateThresholds({ name, settings }: PolicyBase, quotaNames: string[]): void {
+export function validateThresholds({ name, settings }: WrittenPolicy, quotaNames: string[]): void {
   const { thresholds = {} } = settings;
   const path = ["policies", name, "thresholds"];
   const isObject = Object(thresholds) === thresholds && !Array.isArray(thresholds);
@@ -42,15 +47,15 @@ export function validateThresholds({ name, settings }: PolicyBase, quotaNames: s
 
 /** Returns the thresholds of one limit as numbers, ascending and without duplicates. */
 export function resolveThresholds(
-  base: PolicyBase,
+  policy: WrittenPolicy,
   limitName: string,
   limit: CompiledLimit,
 ): number[] {
   // This can run before validateThresholds(), so the option may be anything, even null.
-  const { thresholds = {} } = base.settings;
+  const { thresholds = {} } = policy.settings;
   if (!isQuota(limit) || !Object.hasOwn(Object(thresholds), limitName)) return [];
 
-  const path = ["policies", base.name, "thresholds", limitName];
+  const path = ["policies", policy.name, "thresholds", limitName];
   const written = thresholds[limitName];
   if (!Array.isArray(written) || written.length > MAX_SHARES) {
     throw optionError(path, `a list of up to ${MAX_SHARES} shares, such as ["80%"]`, written);

@@ -11,7 +11,7 @@
 // state. A mark tells a limit which units a receipt stands for. Redis writes an infinite wait as -1.
 
 import { type CompiledLimit, markOf } from "../algorithms/dispatch.ts";
-import type { Receipt } from "../algorithms/state/key-state.ts";
+import type { Receipt } from "../algorithms/state/receipts.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import { createHinted } from "../decisions/create-decision.ts";
 import { type Source, type StoreDecision, withCrossed } from "../decisions/decision.ts";

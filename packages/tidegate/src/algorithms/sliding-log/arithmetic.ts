@@ -27,10 +27,10 @@ const UNITS = 0;
 /** The times of the newest and of the oldest entry, in microseconds. */
 const NEWEST = 1;
 const OLDEST = 2;
+export const SLIDING_LOG_WIDTH = 3;
 
 export const loggedUnitsOf = ({ numbers, at }: State) => numbers[at + UNITS]!;
 export const newestTimeOf = ({ numbers, at }: State) => numbers[at + NEWEST]!;
-export const oldestTimeOf = ({ numbers, at }: State) => numbers[at + OLDEST]!;
 
 function logOf({ entries, index }: State): EntryLog {
   return entries![index] as EntryLog;
@@ -101,29 +101,41 @@ export function takeSlidingLog(state: State, cost: number, takenAt = state.now):
   updateEnds(state);
 }
 
-/** A full soft log divides its window into this many steps, so it has at most SOFT_STEPS + 2 extra entries. */
+/**
+ * Takes `units` even if they are not available. Allowed requests make at most `limit` entries, but charges could add
+ * any number. So once a log has more, charges share entries. They leave the entries of allowed requests as they are,
+ * because a refund finds its entry by the time.
+ */
+export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
+  const charged = Math.min(units, MAX_COUNT - loggedUnitsOf(state));
+  if (charged <= 0) return;
+
+  const hasExtraEntries = logOf(state).size > limit.limit;
+  if (!hasExtraEntries) {
+    takeSlidingLog(state, charged, Math.ceil(state.now));
+  } else if (limit.soft) {
+    takeSlidingLog(state, charged, endOfStep(limit, state.now));
+  } else {
+    addToExtraEntry(state, charged);
+  }
+}
+
 const SOFT_STEPS = 100;
 
 /**
- * Takes `units` even if they are not available. To bound the memory, charges to a full log share entries. They leave
- * the entries of allowed requests as they are, because a refund finds its entry by the time.
+ * A soft limit goes on allowing requests, so no entry may move. Instead, its window is divided into steps, and the
+ * units of each step share an entry at its end. That makes at most SOFT_STEPS + 2 extra entries.
  */
-export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
-  const { numbers, at, now } = state;
-  const log = logOf(state);
-  const charged = Math.min(units, MAX_COUNT - numbers[at + UNITS]!);
-  if (charged <= 0) return;
+function endOfStep({ windowUs }: SlidingLogLimit, now: number): number {
+  const stepUs = windowUs / SOFT_STEPS;
+  return Math.ceil(now / stepUs) * stepUs;
+}
 
-  const isFull = log.size > limit.limit;
-  let stepUs = 1;
-  if (isFull && limit.soft) {
-    // A soft limit goes on allowing requests, so no entry may move. The units of each step share an entry at its end.
-    stepUs = limit.windowUs / SOFT_STEPS;
-  } else if (isFull) {
-    // The newest entry is an extra one, from an earlier charge. Move it to now, so that these units join it.
-    log.setTime(log.size - 1, Math.max(now, numbers[at + NEWEST]!));
-  }
-  takeSlidingLog(state, charged, Math.ceil(now / stepUs) * stepUs);
+/** Under a hard limit, only the newest entry is an extra one. It moves to `now`, and the units join it there. */
+function addToExtraEntry(state: State, units: number): void {
+  const log = logOf(state);
+  log.setTime(log.size - 1, Math.max(state.now, newestTimeOf(state)));
+  takeSlidingLog(state, units, Math.ceil(state.now));
 }
 
 /**
@@ -157,6 +169,17 @@ export function giveSlidingLog(state: State, units: number, takenAt: number): vo
 /** Returns the microseconds until the log is empty. */
 export function resetAfterSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
   return numbers[at + UNITS]! > 0 ? numbers[at + NEWEST]! + limit.windowUs - now : 0;
+}
+
+/**
+ * From the summary alone: returns the microseconds until a log with exactly `limit` units has one again, or else 0.
+ * Above its limit, the expiry of the oldest entry may not be enough, and the wait is unknown.
+ */
+export function nextUnitAfterSlidingLog(
+  limit: SlidingLogLimit,
+  { numbers, at, now }: State,
+): number {
+  return numbers[at + UNITS] === limit.limit ? numbers[at + OLDEST]! + limit.windowUs - now : 0;
 }
 
 /** Returns an upper bound of the units in use: all count until the newest expires. The state need not be advanced. */

@@ -9,7 +9,7 @@ import {
   WINDOW_WORDS,
   type WindowOptions,
 } from "../number-options.ts";
-import type { SlidingLogLimit } from "./arithmetic.ts";
+import { SLIDING_LOG_WIDTH, type SlidingLogLimit } from "./arithmetic.ts";
 
 export const SLIDING_LOG = defineAlgorithm({
   options: {
@@ -22,7 +22,15 @@ export const SLIDING_LOG = defineAlgorithm({
   compile({ limit, window: windowUs, name, soft }): SlidingLogLimit {
     // The rule names the format of a stored state. It leaves out `limit`, so a new limit needs no conversion.
     const rule = `sl,${windowUs}`;
-    return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
+    return {
+      algorithm: "sliding-log",
+      limit,
+      windowUs,
+      soft,
+      name,
+      rule,
+      width: SLIDING_LOG_WIDTH,
+    };
   },
   decode(common, rule): SlidingLogLimit {
     const [, windowUs] = rule.split(",");

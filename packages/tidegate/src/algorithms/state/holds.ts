@@ -60,7 +60,7 @@ function roundUp(instant: number, stepUs: number): number {
  * Returns the units that are held at `now`.
  * @param since the start of a limit's period. Units taken before it are not in that limit's count, and are left out.
  */
-export function heldOf(holds: readonly KeyHold[], now: number, since = 0): number {
+export function sumHeldUnits(holds: readonly KeyHold[], now: number, since = 0): number {
   let units = 0;
   for (const hold of holds) {
     if (hold.until > now && hold.at >= since) units += hold.held;
@@ -74,13 +74,13 @@ export function takesBack(limit: CompiledLimit): boolean {
 }
 
 /** Returns the start of a limit's period; undefined if it slides or refills instead. */
-export function startOf({ algorithm }: CompiledLimit, state: State): number | undefined {
+export function periodStartOf({ algorithm }: CompiledLimit, state: State): number | undefined {
   const hasPeriods = algorithm === "fixed-window" || algorithm === "calendar-window";
   return hasPeriods ? startOfCount(state) : undefined;
 }
 
 /** Returns the start of a key's newest period, or 0. Units taken since then are in the same period of each limit. */
 export function latestStart(limits: readonly CompiledLimit[], keyState: State): number {
-  const starts = mapLimits(limits, keyState, (limit, state) => startOf(limit, state) ?? 0);
+  const starts = mapLimits(limits, keyState, (limit, state) => periodStartOf(limit, state) ?? 0);
   return Math.max(...starts);
 }

@@ -4,14 +4,8 @@
 // - Its inactive counts: those of limits that no longer apply. They are kept in case the change is undone.
 
 import { keptForPrevious } from "../calendar-window/arithmetic.ts";
-import {
-  type ClockStep,
-  type CompiledLimit,
-  followClock,
-  isPermits,
-  lasting,
-  resetAfterUs,
-} from "../dispatch.ts";
+import { type ClockStep, followClock } from "../clock-step.ts";
+import { type CompiledLimit, isPermits, lasting, resetAfterUs } from "../dispatch.ts";
 import type { State } from "./state.ts";
 
 /** Immutable: a key gets new metadata instead. All instants are in microseconds. */

@@ -37,10 +37,11 @@ export function positionOf(refunds: Refunds, instant: number): number {
 }
 
 /**
- * Returns the position for the receipt of units just taken, and drops the positions of refunds if they are out of date.
+ * Call this after units were taken. It drops the positions of earlier refunds if they are out of date.
  * @param instant the time at which the bucket is full again.
+ * @returns the position for the receipt of these units.
  */
-export function positionTaken(refunds: Refunds, instant: number): number {
+export function recordTake(refunds: Refunds, instant: number): number {
   const position = positionOf(refunds, instant);
 
   // The newest units normally lie behind all refunds. If not, the clock was stepped back, the key was reset, or its

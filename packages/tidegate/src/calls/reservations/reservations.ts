@@ -11,7 +11,8 @@
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../../limiter.ts";
 import { memoize } from "../../platform/memoize.ts";
 import type { ReserveHints } from "../../policy/hints.ts";
-import { type Policy, recordUs } from "../../policy/policy.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { recordUs } from "../../policy/policy-settings.ts";
 import { rejectBareNumber, requestError, validateId } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { denies, hasOnlyPermits } from "../../ports/parts.ts";

@@ -21,7 +21,7 @@ import { isZeroDuration } from "../../options/duration.ts";
 import { validateOptions } from "../../options/options.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
 import type { ReserveHints } from "../../policy/hints.ts";
-import { recordUs } from "../../policy/policy.ts";
+import { recordUs } from "../../policy/policy-settings.ts";
 import {
   isList,
   requestError,

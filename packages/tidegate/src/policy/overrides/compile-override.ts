@@ -11,8 +11,8 @@ import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
+import { readLimits } from "../named-limits.ts";
 import { findPlan, isListChoice, limitSetsOf, type Plans } from "../plans.ts";
-import { readLimits } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import { findReplaced, findReplacedRule, pinLimits } from "./replaced-limits.ts";
 

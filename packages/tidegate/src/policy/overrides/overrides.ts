@@ -7,8 +7,8 @@ import { compileLimits, readLimitId, validateLimit } from "../../algorithms/limi
 import { readInstant } from "../../options/instant.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
+import { readLimits } from "../named-limits.ts";
 import { stringifyLimits } from "../plans.ts";
-import { readLimits } from "../policy.ts";
 import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
 import type { LimitChoice } from "../request.ts";
 import { validatePattern } from "./key-patterns.ts";

@@ -10,7 +10,7 @@ import { type CompiledLimit, isPermits } from "../../algorithms/dispatch.ts";
 import { compileLimits, readLimitId, validateLimit } from "../../algorithms/limits.ts";
 import { joinWords, optionError } from "../../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../../options/problem.ts";
-import type { NamedLimits } from "../policy.ts";
+import type { NamedLimits } from "../named-limits.ts";
 
 /** Returns the index of the limit that `limit` replaces, or -1. */
 export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {

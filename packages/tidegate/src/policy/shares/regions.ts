@@ -3,7 +3,7 @@
 
 import { isRecord, optionError, positiveInteger } from "../../options/options.ts";
 import { show } from "../../options/problem.ts";
-import type { PolicyBase } from "../policy-options.ts";
+import type { PolicyBase } from "../policy-settings.ts";
 import { partOfLimit } from "./share.ts";
 
 const MAX_WEIGHT = 1_000;

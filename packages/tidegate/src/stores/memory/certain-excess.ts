@@ -6,7 +6,12 @@
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
 
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
-import { HELD_RETRY_US, heldOf, startOf, takesBack } from "../../algorithms/state/holds.ts";
+import {
+  HELD_RETRY_US,
+  periodStartOf,
+  sumHeldUnits,
+  takesBack,
+} from "../../algorithms/state/holds.ts";
 import { mapLimits, type State } from "../../algorithms/state/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
@@ -38,7 +43,7 @@ export function recordDenial(keys: MemoryKeys, { part, state: keyState, waits }:
     // The slots of a leaky bucket and the permits in use are no estimates.
     if (!takesBack(limit)) return true;
 
-    const held = heldOf(keys.holdsOf(part, now), now, startOf(limit, state));
+    const held = sumHeldUnits(keys.holdsOf(part, now), now, periodStartOf(limit, state));
     const step = planTallyStep(limit, state, { cost: part.cost, held });
     if (step === undefined) return true;
 

@@ -3,7 +3,7 @@
 // A permit is normally part of its key's state. But if the store was full when it was taken, it is in the count that
 // the key shares with other keys. So each search tries both locations.
 
-import { sameRules } from "../../algorithms/changed-limits.ts";
+import { sameRules } from "../../algorithms/compare-limits.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { extendPermit, findPermit, releasePermit } from "../../algorithms/state/key-state.ts";
 import { metadataOf } from "../../algorithms/state/metadata.ts";

@@ -7,8 +7,9 @@
 // stored: it shares a count with other new keys, chosen by a hash. So a flood of keys can neither free a limited key
 // nor lock out all newcomers.
 
-import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
-import type { ClockStep } from "../../algorithms/dispatch.ts";
+import { carryOver } from "../../algorithms/changed-limits.ts";
+import type { ClockStep } from "../../algorithms/clock-step.ts";
+import { sameRules } from "../../algorithms/compare-limits.ts";
 import { freshState, viewOf } from "../../algorithms/state/key-state.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import { fnv1a } from "../../platform/fnv1a.ts";

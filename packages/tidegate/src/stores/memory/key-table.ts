@@ -7,14 +7,11 @@
 // - metadata: a block, the limits that the last request chose, and the counts of limits that are no longer in force;
 // - the key's own limits, if the policy has changed or requests choose among plans.
 
-import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
+import { carryOver } from "../../algorithms/changed-limits.ts";
+import { type ClockStep, followClock } from "../../algorithms/clock-step.ts";
+import { sameLimits, sameRules } from "../../algorithms/compare-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
-import {
-  type ClockStep,
-  type CompiledLimit,
-  followClock,
-  isLimited,
-} from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, isLimited } from "../../algorithms/dispatch.ts";
 import {
   advanceMetadata,
   bytesOfMetadata,

@@ -9,18 +9,13 @@ import { consumed } from "../../algorithms/dispatch.ts";
 import {
   changeHolds,
   type HoldChange,
-  heldOf,
   type KeyHold,
-  startOf,
+  periodStartOf,
+  sumHeldUnits,
 } from "../../algorithms/state/holds.ts";
-import {
-  chargeTo,
-  freshEntries,
-  freshState,
-  giveBack,
-  type Returned,
-} from "../../algorithms/state/key-state.ts";
+import { chargeTo, freshEntries, freshState } from "../../algorithms/state/key-state.ts";
 import { blockedFor } from "../../algorithms/state/metadata.ts";
+import { giveBack, type Returned } from "../../algorithms/state/receipts.ts";
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { createState, mapLimits, type State } from "../../algorithms/state/state.ts";
 import type { KeyLevels } from "../../policy/crossings.ts";
@@ -74,7 +69,7 @@ export class MemoryKeys {
     const holds = this.holdsOf(part, now);
     const keyState = this.peek(part, 0, now).state;
     return mapLimits(part.policy.limits, keyState, (limit, state) => {
-      const held = heldOf(holds, now, startOf(limit, state));
+      const held = sumHeldUnits(holds, now, periodStartOf(limit, state));
       return Math.max(consumed(limit, state) - held, 0);
     });
   }
@@ -166,7 +161,7 @@ export class MemoryKeys {
 
   /** Returns the held units of a key. Only a denial needs them, so without a wait it skips the search and returns 0. */
   heldFor(part: PolicyKey, wait: number, now: number): number {
-    return wait > 0 ? heldOf(this.holdsOf(part, now), now) : 0;
+    return wait > 0 ? sumHeldUnits(this.holdsOf(part, now), now) : 0;
   }
 
   /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */

@@ -6,8 +6,8 @@
 import { peek } from "../../algorithms/decide.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
 import { latestStart } from "../../algorithms/state/holds.ts";
-import { takeFrom } from "../../algorithms/state/key-state.ts";
 import { blockedFor } from "../../algorithms/state/metadata.ts";
+import { takeFrom } from "../../algorithms/state/receipts.ts";
 import { stateOfLimit } from "../../algorithms/state/state.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";

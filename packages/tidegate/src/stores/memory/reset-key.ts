@@ -10,7 +10,8 @@ import {
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { endOf, metadataOf, NO_METADATA, stateOfCount } from "../../algorithms/state/metadata.ts";
 import { mapLimits, type State, stateOfLimit } from "../../algorithms/state/state.ts";
-import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { MAX_RECORD_MS } from "../../policy/policy-settings.ts";
 import type { ResetCommand } from "../../ports/store.ts";
 import { stateAt } from "./key-space.ts";
 import { advanceState, type MemoryKeys } from "./memory-keys.ts";

@@ -8,7 +8,7 @@ import {
   addRefund,
   createRefunds,
   instantOf,
-  positionTaken,
+  recordTake,
 } from "../../../src/algorithms/state/refunds.ts";
 
 /** Taken units, in order. `left` shrinks as they refill or are given back. */
@@ -40,7 +40,7 @@ function createBoth() {
     },
     take(us: number) {
       queue.push({ mark: 0, left: us });
-      const mark = positionTaken(refunds, endOf(queue.length - 1));
+      const mark = recordTake(refunds, endOf(queue.length - 1));
       queue[queue.length - 1] = { mark, left: us };
     },
     /** Gives back the rest of an entry, if the refunds still track it. */
@@ -118,7 +118,7 @@ test("after a reset the positions of refunds are dropped", () => {
   both.take(1_000);
   both.give(1);
   // After a reset no units are in use, so the next ones begin before the refund.
-  const position = positionTaken(both.refunds, 1_005);
+  const position = recordTake(both.refunds, 1_005);
   assert.deepEqual(both.refunds.positions, []);
   assert.equal(instantOf(both.refunds, position), 1_005);
 });

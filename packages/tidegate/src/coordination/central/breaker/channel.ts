@@ -2,7 +2,7 @@
 // breaker. A caller waits for most calls, and these have the circuit's timeout. Nobody waits for a background call,
 // such as a payment of "hybrid", so it has the longest timeout: a late answer still serves later requests.
 
-import { MAX_TIMEOUT_MS } from "../../../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";

@@ -8,7 +8,7 @@
 // instead: real calls are sent again, and the first result closes or reopens it.
 
 import { reasonOf, type TidegateError, unavailable } from "../../../errors.ts";
-import { MAX_TIMEOUT_MS } from "../../../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { CircuitState, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { CallQueue } from "../queue/call-queue.ts";

@@ -1,7 +1,7 @@
 // Warns with TIDEGATE_STORE_SLOW if a store answers, but after the policy's timeout. It warns at most once a minute,
 // and only once for as long as the store's circuit breaker stays open.
 
-import { MAX_TIMEOUT_MS } from "../../../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 

@@ -3,7 +3,7 @@
 // A Redis that is 80 ms away misses each timeout of 50 ms, so its circuit breaker opens as in an outage. But background
 // calls have a longer timeout and can go on, and the operator needs another remedy: a longer timeout, not a restart.
 
-import { MAX_TIMEOUT_MS } from "../../../policy/policy.ts";
+import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import { MAX_PROBE_DELAY_MS } from "./probe-schedule.ts";
 

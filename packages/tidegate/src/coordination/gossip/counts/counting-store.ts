@@ -1,7 +1,8 @@
 // The memory store of a gossiping node. Besides deciding requests, it counts the units that other nodes have allowed,
 // and lets a state transfer read and replace the states of its keys. It supports only token buckets and windows.
 
-import { carryOver, sameRules } from "../../../algorithms/changed-limits.ts";
+import { carryOver } from "../../../algorithms/changed-limits.ts";
+import { sameRules } from "../../../algorithms/compare-limits.ts";
 import { longestReset, peek } from "../../../algorithms/decide.ts";
 import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
 import { type KeyMetadata, metadataOf } from "../../../algorithms/state/metadata.ts";

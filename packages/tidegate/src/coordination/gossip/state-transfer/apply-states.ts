@@ -6,12 +6,8 @@
 // units of our own registers, beside those whose registers the sender has already removed (compacted).
 
 import { shiftCalendarWindow } from "../../../algorithms/calendar-window/arithmetic.ts";
-import {
-  type CompiledLimit,
-  followClock,
-  windowEnd,
-  windowStart,
-} from "../../../algorithms/dispatch.ts";
+import { followClock } from "../../../algorithms/clock-step.ts";
+import { type CompiledLimit, windowEnd, windowStart } from "../../../algorithms/dispatch.ts";
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";

@@ -1,0 +1,131 @@
+// Checks the settings of a policy, such as `timeout` and `blockFor`, fills in their defaults, and converts their
+// durations to numbers. policy-options.ts explains each setting.
+
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { parseDurationWithUnit, validateDuration } from "../options/duration.ts";
+import {
+  optionError,
+  validateFlag,
+  validateNumber,
+  validateOptions,
+  validatePolicyName,
+  validateWord,
+} from "../options/options.ts";
+import { type FieldName, within } from "../options/problem.ts";
+import type { NamedLimits } from "./named-limits.ts";
+import {
+  FAILURE_ANSWERS,
+  PARTITIONS,
+  POLICY_OPTIONS,
+  type PolicyOptions,
+} from "./policy-options.ts";
+import { readShare, resolveThresholds } from "./thresholds.ts";
+
+const DEFAULT_NEAR_LIMIT = 0.8;
+const DEFAULT_ID_TTL_MS = 60_000;
+/** The longest time that ids and reservations are remembered: a day. */
+export const MAX_RECORD_MS = 86_400_000;
+
+export const DEFAULT_TIMEOUT_MS = 50;
+/** With credit, few checks wait for the store, so it may be on another continent. */
+const CREDIT_TIMEOUT_MS = 500;
+/** The longest timeout. Tidegate's own Redis connection ends a call after a second anyway. */
+export const MAX_TIMEOUT_MS = 1_000;
+
+/** Settings that apply to all keys of a policy, with or without an override. */
+export type PolicySettings = Omit<PolicyOptions, "limits" | "plans" | "coordination" | "overrides">;
+
+/** Everything that the limits of a policy, of its plans and of its overrides have in common on one node. */
+export interface PolicyBase {
+  readonly name: string;
+  /** As written. readSettings() checks their values. */
+  readonly settings: PolicySettings & Pick<PolicyOptions, "limits">;
+  /**
+   * Whether small sliding windows are counted exactly, as logs. Nodes cannot count a log apart, so this is false under
+   * "gossip", and if `minCredit` asks for credit.
+   */
+  readonly isExact?: boolean;
+  /** Returns the part of a limit that the node's region has. Only a policy with `regions` has it. */
+  readonly partOf?: (limit: CompiledLimit) => CompiledLimit;
+}
+
+/** @throws TidegateError INVALID_OPTION if the name is invalid, or an option is unknown. */
+export function readBase(name: string, options: PolicyOptions): PolicyBase {
+  validatePolicyName(name);
+  validateOptions(["policies", name], options, Object.keys(POLICY_OPTIONS));
+  return { name, settings: options };
+}
+
+export type CheckedSettings = ReturnType<typeof readSettings>;
+
+/**
+ * Returns the settings for one list of limits. Only `thresholds` depends on the list.
+ * @throws TidegateError INVALID_OPTION naming the first invalid setting.
+ */
+export function readSettings(base: PolicyBase, limits: NamedLimits) {
+  const { settings } = base;
+  const { blockFor, nearLimit = DEFAULT_NEAR_LIMIT } = settings;
+  const path = ["policies", base.name];
+  return {
+    blockUs: readBlockUs([...path, "blockFor"], blockFor),
+    nearShare: readShare([...path, "nearLimit"], nearLimit),
+    thresholds: readThresholds(base, limits),
+    sharing: within(path, () => readSharing(settings)),
+    shadow: validateFlag([...path, "shadow"], settings.shadow),
+    idTtlUs: recordUs([...path, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS),
+  };
+}
+
+function readBlockUs(field: FieldName, blockFor: string | undefined): number {
+  return blockFor === undefined ? 0 : 1_000 * parseDurationWithUnit(field, blockFor);
+}
+
+/** Returns the thresholds by limit; undefined if no limit has any. */
+function readThresholds(base: PolicyBase, { limits, names }: NamedLimits): number[][] | undefined {
+  const byLimit = limits.map((limit, index) => resolveThresholds(base, names[index]!, limit));
+  return byLimit.some((shares) => shares.length > 0) ? byLimit : undefined;
+}
+
+/** Reads the settings that depend on how nodes share a count. */
+function readSharing(settings: PolicySettings) {
+  const defaultTimeoutMs = settings.maxOvershoot ? CREDIT_TIMEOUT_MS : DEFAULT_TIMEOUT_MS;
+  const {
+    timeout = defaultTimeoutMs,
+    onStoreFailure = "allow",
+    minCredit = 0,
+    partition = "full",
+  } = settings;
+  return {
+    timeoutMs: validateDuration("timeout", timeout, {
+      range: "of at most 1s",
+      maxMs: MAX_TIMEOUT_MS,
+    }),
+    setsTimeout: settings.timeout !== undefined,
+    onStoreFailure: validateWord("onStoreFailure", onStoreFailure, FAILURE_ANSWERS),
+    maxOvershoot: readOvershoot(settings.maxOvershoot),
+    minCredit: validateNumber("minCredit", minCredit, { min: 0, max: 1e9, whole: true }),
+    partition: validateWord("partition", partition, PARTITIONS),
+  };
+}
+
+function readOvershoot(value: unknown): number {
+  if (value === undefined) return 0;
+  if (typeof value === "number" && value > 0 && value <= 1) return value;
+
+  const remedy =
+    value === 0
+      ? 'use coordination "central" for an exact limit; under "gossip", leave it out'
+      : "write 0.25 for 25 %";
+  throw optionError("maxOvershoot", "a number above 0, and at most 1", value, remedy);
+}
+
+/**
+ * Reads how long an id or a reservation is remembered, in microseconds.
+ * @throws TidegateError INVALID_OPTION naming `field`, if the value is not a duration with a unit, up to a day.
+ */
+export function recordUs(field: FieldName, value: unknown, defaultMs: number): number {
+  if (value === undefined) return defaultMs * 1_000;
+
+  const ms = parseDurationWithUnit(field, value, { range: "of at most 1d", maxMs: MAX_RECORD_MS });
+  return ms * 1_000;
+}
