@@ -1,5 +1,5 @@
 -- The commands that settle and extend a reservation. HeldCommand in ports/store.ts is their contract, and
--- memory/memory-commands.ts their twin.
+-- memory/memory-reservations.ts their twin.
 --
 -- A reservation is a take of estimated costs. It leaves a record with its answer (records.lua), a hold on each key
 -- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). One of only permits has no record.

@@ -1,4 +1,4 @@
--- Finds out how long the parts of a take must wait. Twin of findWaits() in memory/memory-take.ts.
+-- Finds out how long the parts of a take must wait. Twin of memory/memory-take.ts.
 --
 -- A policy may count several units, such as requests and tokens. Each unit is then a part with a Redis key of its own,
 -- but they all belong to one caller, and so must share a denial in shadow mode, and a block.
