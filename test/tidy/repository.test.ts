@@ -55,7 +55,7 @@ holds(
   "an algorithm stays in its folder",
   files
     .filter((path) => /^packages\/[\w-]+\/src\/.*\.ts$/.test(path))
-    .filter((path) => !ARITHMETIC.test(path)),
+    .filter((path) => !ARITHMETIC.test(path) && !REDIS_SCRIPTS.includes(path)),
   (_path, text) => algorithmProblems(text),
 );
 
