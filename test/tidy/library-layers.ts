@@ -40,9 +40,16 @@ export const LAYERS: readonly Layer[] = [
   { files: ["ports/"], may: [...CORE, "limiter.ts"], packages: [] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
   { files: ["stores/request-identity.ts", "stores/part-answer.ts"], may: DOWN, packages: [] },
+  { files: ["stores/build-outcome.ts"], may: [...DOWN, "stores/part-answer.ts"], packages: [] },
   {
     files: ["stores/memory/"],
-    may: [...DOWN, "runtime/", "stores/request-identity.ts", "stores/part-answer.ts"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/request-identity.ts",
+      "stores/part-answer.ts",
+      "stores/build-outcome.ts",
+    ],
     packages: [],
   },
   {
@@ -58,7 +65,13 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["stores/redis/"],
-    may: [...DOWN, "runtime/", "stores/request-identity.ts", "stores/part-answer.ts"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/request-identity.ts",
+      "stores/part-answer.ts",
+      "stores/build-outcome.ts",
+    ],
     packages: ["node:", "ioredis"],
   },
   {

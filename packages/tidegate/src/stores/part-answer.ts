@@ -1,23 +1,20 @@
-// A store's answer for one part of a command, which is a cost for one key of one policy. This file turns such answers
-// into decisions, and packs them as numbers. The Redis script replies with these numbers, and the records of request
-// ids keep them, because a decision with its receipt would take five times the memory. Lua twin:
-// redis/lua/part-answer.lua.
+// A store's answer for one part of a command, which is a cost for one key of one policy, and its packed form as a list
+// of numbers. The Redis script replies with these numbers, and the records of request ids keep them, because a decision
+// with its receipt would take five times the memory. Lua twin: redis/lua/part-answer.lua.
 //
-//   always          the flags, and the numbers of the key's state
-//   with DETAILS    wait, blockedUs, and for each limit: its wait before the take, the units taken, and their mark
-//   with HAS_HOLD   the receipt's holdAt if the cost was taken, and else the key's held units
+//   always                     the flags, and the numbers of the key's state
+//   with DETAILS               wait, blockedUs, and for each limit: its wait, the units taken, and their mark
+//   with HAS_HOLD and TAKEN    the receipt's holdAt
+//   with HAS_HOLD, not TAKEN   the units of the key that open reservations hold
 //
 // Most answers need no DETAILS: nothing had to wait, each limit gave the whole cost, and the marks follow from the
-// state. A mark tells a limit which units a receipt stands for. Redis writes an infinite wait as -1.
+// state. A mark tells a limit which units a receipt stands for. So an allowed request under a token bucket, whose state
+// is one number, is packed as [TAKEN, state].
 
 import { type CompiledLimit, markOf } from "../algorithms/dispatch.ts";
 import type { Receipt } from "../algorithms/state/receipts.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state/state.ts";
-import { createHinted } from "../decisions/create-decision.ts";
-import { type Source, type StoreDecision, withCrossed } from "../decisions/decision.ts";
-import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Policy } from "../policy/policy.ts";
-import type { Outcome, Part } from "../ports/store.ts";
 
 export interface PartAnswer {
   readonly state: State;
@@ -37,80 +34,6 @@ export interface PartAnswer {
   readonly isBehind?: boolean;
 }
 
-// From answers to decisions
-
-/** Returns the outcome of a command. Its main decision is that of the part with the longest wait. */
-export function buildOutcome(
-  parts: readonly Part[],
-  answers: readonly PartAnswer[],
-  at: number,
-  source: Source,
-): Outcome {
-  const decisions = new Array<StoreDecision>(parts.length);
-  const receipts = new Array<Receipt | undefined>(parts.length);
-  let mainIndex = 0;
-  let longestWait = 0;
-
-  for (let index = 0; index < parts.length; index += 1) {
-    const answer = answers[index]!;
-    const decision = buildDecision(parts[index]!, answer, source);
-    decisions[index] = decision;
-    receipts[index] = answer.receipt;
-
-    // If no retry can succeed, retryAfterMs is null, and the answer's wait is infinite.
-    const wait = decision.retryAfterMs ?? answer.wait;
-    if (wait > longestWait) {
-      mainIndex = index;
-      longestWait = wait;
-    }
-  }
-
-  const done = !receipts.includes(undefined);
-  return { decision: decisions[mainIndex]!, decisions, done, receipts, at };
-}
-
-/** Like buildOutcome(), for a command that took nothing. */
-export function buildUntakenOutcome(
-  parts: readonly Part[],
-  answers: readonly PartAnswer[],
-  { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },
-): Outcome {
-  const { decision, decisions } = buildOutcome(parts, answers, at, source);
-  return { decision, decisions, done, receipts: [], at };
-}
-
-function buildDecision(part: Part, answer: PartAnswer, source: Source): StoreDecision {
-  const { policy, key, cost } = part;
-  const { state, wait, waits, blockedUs, receipt, held, isBehind } = answer;
-  const verdict = { cost, wait, taken: receipt !== undefined, waits, blockedUs, source };
-  let decision: StoreDecision = createHinted(policy, key, state, verdict, held);
-
-  // This denial has started no block, but the next one may. So it must not be answered from a cache.
-  const mayStartBlock = policy.blockUs > 0 && blockedUs === 0 && wait > 0 && Number.isFinite(wait);
-  if (mayStartBlock) decision = { ...decision, mayStartBlock };
-  if (isBehind) decision = { ...decision, isBehind };
-  return decision;
-}
-
-/** Adds to each decision the thresholds that its key has crossed, from its usage before and after the command. */
-export function withCrossings(
-  outcome: Outcome,
-  parts: readonly Part[],
-  [before, after]: readonly [before: KeyLevels[], after: KeyLevels[]],
-  stateOf: (index: number) => State,
-): Outcome {
-  const decisions = parts.map((part, index) => {
-    const crossed = findCrossings(part, before[index]!, after[index]!, () => stateOf(index));
-    return withCrossed(outcome.decisions[index]!, crossed);
-  });
-
-  const mainIndex = outcome.decisions.indexOf(outcome.decision);
-  const decision = decisions[mainIndex] ?? outcome.decision;
-  return { ...outcome, decision, decisions, levels: after };
-}
-
-// Answers as numbers
-
 const TAKEN = 1;
 const DETAILS = 2;
 const HAS_PERMIT = 4;
@@ -127,13 +50,14 @@ export interface NumberReader {
 export function writePart(numbers: number[], { limits, width }: Policy, answer: PartAnswer): void {
   const { state, waits, receipt } = answer;
   const hasDetails = needsDetails(limits, answer);
-  const hold = receipt?.holdAt ?? (answer.held || undefined);
+  const holdAt = receipt?.holdAt;
+  const hasHold = holdAt !== undefined || answer.held !== 0;
 
   let flags = 0;
   if (receipt !== undefined) flags |= TAKEN;
   if (hasDetails) flags |= DETAILS;
   if (answer.holdsPermit) flags |= HAS_PERMIT;
-  if (hold !== undefined) flags |= HAS_HOLD;
+  if (hasHold) flags |= HAS_HOLD;
   if (answer.isBehind) flags |= BEHIND;
   numbers.push(flags);
 
@@ -147,7 +71,7 @@ export function writePart(numbers: number[], { limits, width }: Policy, answer: 
       numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
     }
   }
-  if (hold !== undefined) numbers.push(hold);
+  if (hasHold) numbers.push(holdAt ?? answer.held);
 }
 
 function needsDetails(limits: readonly CompiledLimit[], answer: PartAnswer): boolean {
@@ -176,25 +100,34 @@ export function readPart(
     state.numbers[state.at + index] = next(reader);
   }
 
-  const hasDetails = (flags & DETAILS) !== 0;
-  const wait = hasDetails ? nextWait(reader) : 0;
-  const blockedUs = hasDetails ? next(reader) : 0;
+  let wait = 0;
+  let blockedUs = 0;
   const waits = new Array<number>(limits.length);
   const units = new Array<number>(limits.length);
   const marks = new Array<number>(limits.length);
-  for (let index = 0; index < limits.length; index += 1) {
-    waits[index] = hasDetails ? nextWait(reader) : 0;
-    units[index] = hasDetails ? next(reader) : cost;
-    marks[index] = hasDetails ? next(reader) : impliedMark(limits, state, index);
+  if (flags & DETAILS) {
+    wait = nextWait(reader);
+    blockedUs = next(reader);
+    for (let index = 0; index < limits.length; index += 1) {
+      waits[index] = nextWait(reader);
+      units[index] = next(reader);
+      marks[index] = next(reader);
+    }
+  } else {
+    for (let index = 0; index < limits.length; index += 1) {
+      waits[index] = 0;
+      units[index] = cost;
+      marks[index] = impliedMark(limits, state, index);
+    }
   }
 
-  const hold = flags & HAS_HOLD ? next(reader) : undefined;
   let receipt: Receipt | undefined;
   let held = 0;
   if (flags & TAKEN) {
-    receipt = hold === undefined ? { cost, units, marks } : { cost, units, marks, holdAt: hold };
-  } else {
-    held = hold ?? 0;
+    receipt =
+      flags & HAS_HOLD ? { cost, units, marks, holdAt: next(reader) } : { cost, units, marks };
+  } else if (flags & HAS_HOLD) {
+    held = next(reader);
   }
 
   const holdsPermit = (flags & HAS_PERMIT) !== 0;
@@ -202,6 +135,7 @@ export function readPart(
   return { state, wait, waits, blockedUs, receipt, held, holdsPermit, isBehind };
 }
 
+/** Returns the mark that a take gets if it leaves the key in this state. */
 function impliedMark(limits: readonly CompiledLimit[], keyState: State, index: number): number {
   return markOf(limits[index]!, stateOfLimit(limits, keyState, index));
 }
@@ -212,6 +146,7 @@ export function next(reader: NumberReader): number {
   return number;
 }
 
+/** Redis writes an infinite wait as -1. */
 function nextWait(reader: NumberReader): number {
   const wait = next(reader);
   return wait < 0 ? Number.POSITIVE_INFINITY : wait;

@@ -15,7 +15,7 @@ import {
 import { mapLimits, type State } from "../../algorithms/state/state.ts";
 import { countOf } from "../../algorithms/window-count.ts";
 import type { Part } from "../../ports/store.ts";
-import type { MemoryKeys } from "./memory-keys.ts";
+import type { KeySteps } from "./key-steps.ts";
 
 interface Denial {
   readonly part: Part;
@@ -34,7 +34,7 @@ interface TallyStep {
 }
 
 /** Tallies a denial if it rests on a guess. Returns whether the key has certainly exceeded one of its limits. */
-export function recordDenial(keys: MemoryKeys, { part, state: keyState, waits }: Denial): boolean {
+export function recordDenial(steps: KeySteps, { part, state: keyState, waits }: Denial): boolean {
   const { now } = keyState;
 
   const isExceededByLimit = mapLimits(part.policy.limits, keyState, (limit, state) => {
@@ -43,11 +43,11 @@ export function recordDenial(keys: MemoryKeys, { part, state: keyState, waits }:
     // The slots of a leaky bucket and the permits in use are no estimates.
     if (!takesBack(limit)) return true;
 
-    const held = sumHeldUnits(keys.holdsOf(part, now), now, periodStartOf(limit, state));
+    const held = sumHeldUnits(steps.ledgers.holdsOf(part, now), now, periodStartOf(limit, state));
     const step = planTallyStep(limit, state, { cost: part.cost, held });
     if (step === undefined) return true;
 
-    const total = addToTally(keys, part, step, now);
+    const total = addToTally(steps, part, step, now);
     return total > limit.limit;
   });
   return isExceededByLimit.includes(true);
@@ -80,12 +80,12 @@ function planTallyStep(
 }
 
 /** Updates a tally in the key's ledger, and returns its new total. */
-function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number): number {
+function addToTally(steps: KeySteps, part: Part, step: TallyStep, now: number): number {
   const { name, windowUs, floor, amount } = step;
   const at = now - (now % windowUs);
   const until = at + windowUs;
 
-  const ledger = keys.ledgers.open(part, now);
+  const ledger = steps.ledgers.open(part, now);
   const earlier = ledger.tallies.find(
     (tally) => tally.name === name && tally.at === at && tally.until === until,
   );
@@ -93,6 +93,6 @@ function addToTally(keys: MemoryKeys, part: Part, step: TallyStep, now: number):
 
   const others = ledger.tallies.filter((tally) => tally.name !== name && tally.until > now);
   const tallies = [...others, { name, total, at, until }];
-  keys.ledgers.keep({ ...ledger, tallies }, until - now, now);
+  steps.ledgers.keep({ ...ledger, tallies }, until - now, now);
   return total;
 }

@@ -2,11 +2,18 @@
 // created by a reset, a reservation, a take that may be given back, or a denial under `blockFor`, and expires when none
 // of them needs it any more. Lua twin: redis/lua/ledger.lua.
 
-import type { KeyHold } from "../../algorithms/state/holds.ts";
+import {
+  changeHolds,
+  type HoldChange,
+  type KeyHold,
+  sumHeldUnits,
+} from "../../algorithms/state/holds.ts";
 import { createRefunds, type Refunds, totalOf } from "../../algorithms/state/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
 import { type RecordBounds, Records, recordName, type StoredRecord } from "./records.ts";
+
+type PolicyKey = Pick<Part, "policy" | "key">;
 
 /** All instants are in microseconds. */
 export interface LedgerData {
@@ -97,6 +104,35 @@ export class KeyLedgers {
     this.keep(ledger, 0, now);
   }
 
+  holdsOf({ policy, key }: PolicyKey, now: number): readonly KeyHold[] {
+    return this.find(policy, key, now)?.holds ?? [];
+  }
+
+  /** Returns the held units of a key. Only a denial needs them, so without a wait it skips the search and returns 0. */
+  heldFor(part: PolicyKey, wait: number, now: number): number {
+    return wait > 0 ? sumHeldUnits(this.holdsOf(part, now), now) : 0;
+  }
+
+  /** Changes the hold of a reservation, unless the key was reset after `takenAt`. */
+  changeHold(part: Part, change: HoldChange, takenAt: number, now: number): void {
+    const ledger = this.open(part, now);
+    const holds = takenAt > ledger.resetAt ? changeHolds(ledger.holds, change, now) : ledger.holds;
+    const neededUs = change.held > 0 ? change.ends - now : 0;
+    this.keep({ ...ledger, holds }, neededUs, now);
+  }
+
+  /**
+   * Tracks a key's refunds for as long as taken units may be given back, and returns those so far. Only token buckets
+   * need that: algorithms/state/refunds.ts has the reason.
+   */
+  keepRefunds(part: Part, forUs: number, now: number): readonly Refunds[] | undefined {
+    if (!hasTokenBucket(part.policy)) return undefined;
+
+    const ledger = this.open(part, now);
+    this.keep(ledger, forUs, now);
+    return ledger.refunds;
+  }
+
   /** Stores a ledger that was saved in a file or a database. */
   restore(saved: LedgerData): void {
     this.records.restore({ ...EMPTY_LEDGER, ...saved, bytes: bytesOf(saved) });
@@ -128,6 +164,10 @@ export class KeyLedgers {
 
 export function nameOfLedger(policy: Policy, key: string): string {
   return recordName(policy.name, key, "");
+}
+
+export function hasTokenBucket({ limits }: Policy): boolean {
+  return limits.some(({ algorithm }) => algorithm === "token-bucket");
 }
 
 function bytesOf({ name, holds, tallies, refunds }: LedgerData): number {

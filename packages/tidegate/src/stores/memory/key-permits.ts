@@ -11,7 +11,7 @@ import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
-import { advanceState } from "./memory-keys.ts";
+import { advanceState } from "./key-steps.ts";
 
 /** Does something with a permit in a key's state. Returns false or undefined if the permit is not there. */
 type PermitAction<Result> = (
@@ -74,7 +74,7 @@ export class KeyPermits {
       return action(policy.limits, state, permitName(location, key, id));
     };
 
-    const ownResult = applyAt(this.#space.find(policy, key, now));
+    const ownResult = applyAt(this.#space.findAndConvert(policy, key, now));
     if (ownResult) return ownResult;
     return applyAt(this.#space.findShared(policy, key, now));
   }
@@ -88,7 +88,7 @@ export class KeyPermits {
 
   /** If the key has other limits, returns a converted copy: only a permit that outlasts the conversion counts. */
   #readState({ policy, key }: Part, now: number): State | undefined {
-    const location = this.#space.findAnywhere(policy, key);
+    const location = this.#space.findAsStored(policy, key);
     if (location === undefined) return undefined;
 
     const hasSameLimits = sameRules(location.table.limitsOf(location.slot), policy.limits);

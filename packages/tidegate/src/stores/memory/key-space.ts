@@ -117,7 +117,7 @@ export class KeySpace {
       this.hasWidths ||= tablesByWidth.size > 1;
     }
 
-    table.use(policy.limits);
+    table.expectLimits(policy.limits);
     this.lastPolicy = policy;
     this.lastTable = table;
     return table;
@@ -136,15 +136,15 @@ export class KeySpace {
    * Finds a key, and converts its state to the policy's limits. That may make the key larger. It is kept even if the
    * store outgrows its bound, so call trim() afterwards.
    */
-  find(policy: Policy, key: CountName, now: number): KeyLocation | undefined {
+  findAndConvert(policy: Policy, key: CountName, now: number): KeyLocation | undefined {
     const table = this.tableOf(policy);
     const slot = table.find(key);
     if (slot !== undefined) {
-      if (table.mixed) table.adopt(slot, policy.limits, now);
+      if (table.isMixed) table.convert(slot, policy.limits, now);
       return { table, slot };
     }
 
-    const old = this.hasWidths ? this.findAnywhere(policy, key) : undefined;
+    const old = this.hasWidths ? this.findAsStored(policy, key) : undefined;
     if (old === undefined) return undefined;
 
     const state = carryOver(old.table.limitsOf(old.slot), stateAt(old, now), policy.limits);
@@ -154,7 +154,7 @@ export class KeySpace {
   }
 
   /** Finds a key under whichever limits it has, and changes nothing. */
-  findAnywhere(policy: Policy, key: CountName): KeyLocation | undefined {
+  findAsStored(policy: Policy, key: CountName): KeyLocation | undefined {
     if (policy === this.lastPolicy) {
       const table = this.lastTable!;
       const slot = table.find(key);
@@ -173,9 +173,9 @@ export class KeySpace {
    * or that of its shared count if the store is full.
    */
   read(policy: Policy, key: string, now: number): State {
-    let location = this.findAnywhere(policy, key);
+    let location = this.findAsStored(policy, key);
     if (location === undefined && !this.hasRoom(policy, now)) {
-      location = this.findAnywhere(policy, this.sharedName(key));
+      location = this.findAsStored(policy, this.sharedName(key));
     }
     if (location === undefined) return freshState(policy.limits, now);
 
@@ -201,7 +201,7 @@ export class KeySpace {
 
   /** Removes a key, with its metadata. */
   remove(policy: Policy, key: string): void {
-    const location = this.findAnywhere(policy, key);
+    const location = this.findAsStored(policy, key);
     location?.table.remove(location.slot);
   }
 
@@ -299,13 +299,13 @@ export class KeySpace {
   }
 
   findShared(policy: Policy, key: string, now: number): KeyLocation | undefined {
-    return this.find(policy, this.sharedName(key), now);
+    return this.findAndConvert(policy, this.sharedName(key), now);
   }
 
   /** Whether the count that a key would share is in use. */
   hasShared(policy: Policy, key: string): boolean {
     if (this.#hashSeed === undefined) return false;
-    return this.findAnywhere(policy, this.sharedName(key)) !== undefined;
+    return this.findAsStored(policy, this.sharedName(key)) !== undefined;
   }
 
   /** Chooses a shared count by a hash of the key. Its seed is random, so that no caller can aim at another's count. */
@@ -325,7 +325,7 @@ export class KeySpace {
 }
 
 export function stateAt({ table, slot }: KeyLocation, now: number): State {
-  return table.wholeOf(slot, now);
+  return table.stateWithMetadata(slot, now);
 }
 
 /** Whether keys that found no room share this location. */

@@ -43,8 +43,8 @@ const KEY_BYTES = 64;
 
 /** Only this class writes its public fields. They have no getters, because every check reads them. */
 export class KeyTable {
-  /** Whether keys may have metadata or limits of their own. If so, call adopt() before you decide on a slot. */
-  mixed = false;
+  /** Whether keys may have metadata or limits of their own. If so, call convert() before you decide on a slot. */
+  isMixed = false;
   /** How often the table has shrunk, which moves keys to other slots. */
   shrinks = 0;
   /** The key in each slot; undefined if the slot is free. */
@@ -109,7 +109,7 @@ export class KeyTable {
   }
 
   limitsOf(slot: number): Limits {
-    return this.mixed ? this.#limitsBySlot[slot]! : this.#commonLimits;
+    return this.isMixed ? this.#limitsBySlot[slot]! : this.#commonLimits;
   }
 
   /** Returns a view of the slot: a change of its numbers changes the key. */
@@ -120,7 +120,7 @@ export class KeyTable {
   }
 
   /** Like stateOf(), with the metadata. Plain checks need none, and are faster without. */
-  wholeOf(slot: number, now: number): State {
+  stateWithMetadata(slot: number, now: number): State {
     const state = this.stateOf(slot, now);
     const metadata = this.#metadata?.[slot];
     return metadata === undefined ? state : { ...state, metadata };
@@ -156,7 +156,7 @@ export class KeyTable {
     this.#slots.set(key, slot);
     this.#usage.bytes += bytesOfKey(key, this.#width);
 
-    if (this.mixed) this.#setLimits(slot, limits);
+    if (this.isMixed) this.#setLimits(slot, limits);
     this.#writeState(slot, state);
     return slot;
   }
@@ -171,7 +171,7 @@ export class KeyTable {
     this.#usage.bytes -= bytesOfKey(key, this.#width);
 
     this.markDenied(slot, false);
-    if (this.mixed) this.#setLimits(slot, this.#commonLimits);
+    if (this.isMixed) this.#setLimits(slot, this.#commonLimits);
     this.#setEntries(slot, undefined);
     this.#setMetadata(slot, undefined);
     this.#freeSlots.push(slot);
@@ -199,7 +199,7 @@ export class KeyTable {
   #shrink(): void {
     const copies = [];
     for (const [key, slot] of [...this.#slots.entries()]) {
-      const view = this.wholeOf(slot, ANY_TIME);
+      const view = this.stateWithMetadata(slot, ANY_TIME);
       const state = { ...view, numbers: view.numbers.slice(view.at, view.at + this.#width), at: 0 };
       copies.push({ key, state, limits: this.limitsOf(slot), isDenied: this.#denied.has(slot) });
       this.remove(slot);
@@ -225,8 +225,8 @@ export class KeyTable {
   // Changes of limits, and of the clock
 
   /** Announces the limits of the next requests. If the present keys have other limits, the table becomes mixed. */
-  use(limits: Limits): void {
-    if (this.mixed || limits === this.#commonLimits) return;
+  expectLimits(limits: Limits): void {
+    if (this.isMixed || limits === this.#commonLimits) return;
 
     if (this.size === 0 || sameLimits(limits, this.#commonLimits)) {
       this.#commonLimits = limits;
@@ -239,7 +239,7 @@ export class KeyTable {
    * Prepares a key of a mixed table for a decision: drops its expired metadata, and converts its state to `limits`.
    * Returns whether the key had another list of limits, so that its size may have changed.
    */
-  adopt(slot: number, limits: Limits, now: number): boolean {
+  convert(slot: number, limits: Limits, now: number): boolean {
     const metadata = this.#metadata?.[slot];
     if (metadata !== undefined) this.#setMetadata(slot, advanceMetadata(metadata, now));
 
@@ -248,7 +248,7 @@ export class KeyTable {
 
     this.#setLimits(slot, limits);
     if (!sameRules(previous, limits)) {
-      this.#writeState(slot, carryOver(previous, this.wholeOf(slot, now), limits));
+      this.#writeState(slot, carryOver(previous, this.stateWithMetadata(slot, now), limits));
     }
     return true;
   }
@@ -267,9 +267,9 @@ export class KeyTable {
   }
 
   #becomeMixed(): void {
-    if (this.mixed) return;
+    if (this.isMixed) return;
     this.#limitsBySlot = this.keys.map(() => this.#commonLimits);
-    this.mixed = true;
+    this.isMixed = true;
   }
 
   #setLimits(slot: number, limits: Limits): void {
@@ -287,7 +287,7 @@ export class KeyTable {
     if (denied || this.#denied.count > 0) this.#denied.set(slot, denied);
   }
 
-  /** Call adopt() first, which drops a block that has ended. */
+  /** Call convert() first, which drops a block that has ended. */
   isBlocked(slot: number): boolean {
     return (this.#metadata?.[slot]?.blockUs ?? 0) > 0;
   }
@@ -305,7 +305,7 @@ export class KeyTable {
   }
 
   /** Stores which limits the key's last charge chose, so that `usage` can find them again. */
-  choose(slot: number, choice: string): void {
+  setChoice(slot: number, choice: string): void {
     const metadata = this.#metadataAt(slot);
     if (choice !== metadata.choice && !this.isShared(slot)) {
       this.#setMetadata(slot, { ...metadata, choice });
@@ -313,7 +313,7 @@ export class KeyTable {
   }
 
   /** Updates the memory usage of a slot. Call it after its entries have changed. */
-  weigh(slot: number): void {
+  recountBytes(slot: number): void {
     if (this.#entries === undefined && this.#metadata === undefined) return;
 
     const metadata = this.#metadata?.[slot];
@@ -338,7 +338,7 @@ export class KeyTable {
 
     this.#entries ??= [];
     this.#entries[slot] = entries;
-    this.weigh(slot);
+    this.recountBytes(slot);
   }
 
   #metadataAt(slot: number): KeyMetadata {
@@ -358,7 +358,7 @@ export class KeyTable {
     this.#becomeMixed();
     this.#metadata ??= [];
     this.#metadata[slot] = next;
-    this.weigh(slot);
+    this.recountBytes(slot);
   }
 }
 

@@ -18,11 +18,12 @@ import type {
   TakeCommand,
   Undone,
 } from "../../ports/store.ts";
-import { buildOutcome, buildUntakenOutcome, type PartAnswer } from "../part-answer.ts";
+import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
+import type { PartAnswer } from "../part-answer.ts";
 import { identifyRequest, limitsOf, reusedId } from "../request-identity.ts";
 import { KeyPermits } from "./key-permits.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
-import { MemoryKeys } from "./memory-keys.ts";
+import { KeySteps } from "./key-steps.ts";
 import { MemoryReservations } from "./memory-reservations.ts";
 import { type TakeAnswer, takeParts } from "./memory-take.ts";
 import { nameOfRecord, RecordedAnswer } from "./recorded-answers.ts";
@@ -32,7 +33,7 @@ import { resetKey } from "./reset-key.ts";
 type GiveCommand = Extract<Command, { kind: "give" }>;
 
 export class MemoryCommands {
-  readonly keys: MemoryKeys;
+  readonly steps: KeySteps;
   readonly records: Records<RecordedAnswer>;
   readonly #space: KeySpace;
   readonly #permits: KeyPermits;
@@ -43,11 +44,11 @@ export class MemoryCommands {
   /** The recorded answers get half of `maxBytes`, and the ledgers and waiters of the keys get the other half. */
   constructor(space: KeySpace, { maxBytes, sweeps }: RecordBounds) {
     const half = { maxBytes: maxBytes / 2, sweeps };
-    this.keys = new MemoryKeys(space, half);
+    this.steps = new KeySteps(space, half);
     this.records = new Records(half);
     this.#space = space;
     this.#permits = new KeyPermits(space);
-    this.#reservations = new MemoryReservations(this.keys, this.#permits, this.records);
+    this.#reservations = new MemoryReservations(this.steps, this.#permits, this.records);
   }
 
   run(command: Command, now: number): Outcome {
@@ -66,14 +67,14 @@ export class MemoryCommands {
         return this.#describeKeys(command.parts, { done }, now);
       }
       case "block": {
-        const done = this.keys.block(command.part, command.forUs, now);
+        const done = this.steps.block(command.part, command.forUs, now);
         return this.#describeKeys([command.part], { done }, now);
       }
       case "unblock":
-        this.keys.unblock(command.part, now);
+        this.steps.unblock(command.part, now);
         return this.#describeKeys([command.part], { done: true }, now);
       case "reset":
-        resetKey(this.keys, command, now);
+        resetKey(this.steps, command, now);
         return this.#describeKeys([command.part], { done: true }, now);
       case "usage":
         return this.#readUsage(command.part, now);
@@ -84,11 +85,11 @@ export class MemoryCommands {
   check(part: Part, now: number): Decision {
     const parts = [part];
     if (part.cost > 0) return this.#take({ kind: "take", parts }, now).decision;
-    return buildOutcome(parts, [this.keys.peek(part, 0, now)], now, "local").decision;
+    return buildOutcome(parts, [this.steps.peek(part, 0, now)], now, "local").decision;
   }
 
   peek(part: Part, now: number): Decision {
-    const answer = this.keys.peek(part, part.cost, now);
+    const answer = this.steps.peek(part, part.cost, now);
     const { decision } = buildOutcome([part], [answer], now, "local");
     return withLimits(decision, part.policy, answer.state);
   }
@@ -96,7 +97,7 @@ export class MemoryCommands {
   /** Keeps recorded answers and receipts valid after the wall clock was changed by `us`. */
   followClock(us: number): void {
     this.records.followClock(us);
-    this.keys.ledgers.followClock(us);
+    this.steps.ledgers.followClock(us);
   }
 
   #take(command: TakeCommand, now: number): Outcome {
@@ -111,7 +112,7 @@ export class MemoryCommands {
     const held = command.freshPermit ? undefined : this.#permits.findFirstToEnd(parts, permit, now);
     if (held !== undefined) return { ...this.#describeKeys(parts, { done: true }, now), held };
 
-    const answers = takeParts(this.keys, command, now);
+    const answers = takeParts(this.steps, command, now);
     const outcome = buildOutcome(parts, answers, now, "local");
 
     if (record !== undefined) {
@@ -150,12 +151,12 @@ export class MemoryCommands {
     for (const { part, wait } of answers) {
       // Even an allowed take leaves out a part that is over its limit in shadow mode.
       const wasTaken = allowed && wait === 0;
-      if (!wasTaken && part.cost > 0) this.keys.chargeDenied(part, now);
+      if (!wasTaken && part.cost > 0) this.steps.chargeDenied(part, now);
     }
     if (allowed) return outcome;
 
     const answersInDebt = parts.map((part, index) => {
-      const answer = this.keys.peek(part, part.cost, now);
+      const answer = this.steps.peek(part, part.cost, now);
       return { ...answer, wait: answer.wait || (deniedUs?.[index] ?? 0) };
     });
     return buildOutcome(parts, answersInDebt, now, "local");
@@ -173,8 +174,8 @@ export class MemoryCommands {
     }
 
     const isUndone = undoes !== undefined;
-    const done = this.keys.give(part, { units: part.cost, takenAt, receipt, isUndone }, now);
-    const answers = [this.keys.peek(part, 0, now)];
+    const done = this.steps.give(part, { units: part.cost, takenAt, receipt, isUndone }, now);
+    const answers = [this.steps.peek(part, 0, now)];
 
     if (record !== undefined) {
       const request = { id: record.id, asked, parts, ttlUs: record.ttlUs };
@@ -193,7 +194,7 @@ export class MemoryCommands {
 
     const { ttlUs } = undoes;
     const change = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
-    this.keys.changeHold(part, change, takenAt, now);
+    this.steps.ledgers.changeHold(part, change, takenAt, now);
   }
 
   #findRecord(first: Part, id: string, now: number): RecordedAnswer | undefined {
@@ -239,7 +240,7 @@ export class MemoryCommands {
     // if there is room by now.
     const done = !isRevoked && earlier.status !== "denied";
     const answers = parts.map((part): PartAnswer => {
-      const answer = this.keys.peek(part, part.cost, now);
+      const answer = this.steps.peek(part, part.cost, now);
       return { ...answer, wait: done ? 0 : Math.max(answer.wait, earlier.expiresAt - now) };
     });
     const outcome = buildUntakenOutcome(parts, answers, { done, at: earlier.at, source: "local" });
@@ -249,14 +250,14 @@ export class MemoryCommands {
   #readUsage(part: Part, now: number): Outcome {
     const { policy, key } = part;
     // In a full store, the key may share a count with other keys. Its own usage is then unknown.
-    if (this.#space.hasShared(policy, key) && !this.#space.findAnywhere(policy, key)) {
+    if (this.#space.hasShared(policy, key) && !this.#space.findAsStored(policy, key)) {
       throw new TidegateError("STORE_UNAVAILABLE", MEMORY_FULL);
     }
 
-    const answer = this.keys.peek(part, 0, now);
-    const answerForOneUnit = this.keys.peek(part, 1, now);
+    const answer = this.steps.peek(part, 0, now);
+    const answerForOneUnit = this.steps.peek(part, 1, now);
     const usage = {
-      limits: buildUsage(policy, answerForOneUnit, this.keys.holdsOf(part, now)),
+      limits: buildUsage(policy, answerForOneUnit, this.steps.ledgers.holdsOf(part, now)),
       blockedUntil: answer.blockedUs > 0 ? now + answer.blockedUs : 0,
       chosen: policy.choice === "" ? metadataOf(answer.state).choice : "",
       source: "local",
@@ -268,7 +269,7 @@ export class MemoryCommands {
 
   /** Returns the outcome of a command that takes nothing: the state of its keys, as in a peek at a cost of 0. */
   #describeKeys(parts: readonly Part[], { done }: { done: boolean }, now: number): Outcome {
-    const answers = parts.map((part) => this.keys.peek(part, 0, now));
+    const answers = parts.map((part) => this.steps.peek(part, 0, now));
     return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
 }

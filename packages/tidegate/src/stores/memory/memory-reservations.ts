@@ -9,8 +9,9 @@ import { carryReceipt } from "../../algorithms/state/receipts.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type { HeldCommand, Part } from "../../ports/store.ts";
 import { needsRecords } from "../request-identity.ts";
+import { hasTokenBucket } from "./key-ledgers.ts";
 import type { KeyPermits } from "./key-permits.ts";
-import { hasTokenBucket, type MemoryKeys } from "./memory-keys.ts";
+import type { KeySteps } from "./key-steps.ts";
 import { nameOfRecord, type RecordedAnswer, type RecordedPart } from "./recorded-answers.ts";
 import type { Records } from "./records.ts";
 
@@ -29,12 +30,12 @@ interface ReservedPart {
 }
 
 export class MemoryReservations {
-  readonly #keys: MemoryKeys;
+  readonly #steps: KeySteps;
   readonly #permits: KeyPermits;
   readonly #records: Records<RecordedAnswer>;
 
-  constructor(keys: MemoryKeys, permits: KeyPermits, records: Records<RecordedAnswer>) {
-    this.#keys = keys;
+  constructor(steps: KeySteps, permits: KeyPermits, records: Records<RecordedAnswer>) {
+    this.#steps = steps;
     this.#permits = permits;
     this.#records = records;
   }
@@ -64,13 +65,13 @@ export class MemoryReservations {
   #correctEstimate({ taken, receipt, part }: ReservedPart, takenAt: number, now: number): void {
     const excess = (part.used ?? taken.cost) - taken.cost;
     if (excess > 0) {
-      this.#keys.chargeExcess(part, excess, now);
+      this.#steps.chargeExcess(part, excess, now);
     } else if (excess < 0) {
       const hasSameLimits = taken.policy.rules === part.policy.rules;
       const currentReceipt = hasSameLimits
         ? receipt
         : carryReceipt(taken.policy.limits, receipt, part.policy.limits);
-      this.#keys.give(part, { units: -excess, takenAt, receipt: currentReceipt }, now);
+      this.#steps.give(part, { units: -excess, takenAt, receipt: currentReceipt }, now);
     }
   }
 
@@ -107,8 +108,8 @@ export class MemoryReservations {
 
     for (const { part } of parts) {
       if (!hasTokenBucket(part.policy)) continue;
-      this.#keys.advance(part, now);
-      this.#keys.keepRefunds(part, record.ttlUs, now);
+      this.#steps.advance(part, now);
+      this.#steps.ledgers.keepRefunds(part, record.ttlUs, now);
     }
   }
 
@@ -119,9 +120,14 @@ export class MemoryReservations {
       if (receipt.holdAt === undefined) continue;
 
       // Redis keeps a key's counts and holds in one value, so it advances the counts here. We must do the same.
-      this.#keys.advance(part, now);
+      this.#steps.advance(part, now);
       const held = action === "add" ? taken.cost : -taken.cost;
-      this.#keys.changeHold(part, { at: receipt.holdAt, ends, ttlUs, held }, record.at, now);
+      this.#steps.ledgers.changeHold(
+        part,
+        { at: receipt.holdAt, ends, ttlUs, held },
+        record.at,
+        now,
+      );
     }
   }
 

@@ -16,7 +16,7 @@ import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { recordDenial } from "./certain-excess.ts";
 import { isShared, type KeyLocation, permitName, stateAt } from "./key-space.ts";
-import type { MemoryKeys } from "./memory-keys.ts";
+import type { KeySteps } from "./key-steps.ts";
 
 /** The answer for one part. For speed, the steps of a take fill in this one object instead of copying it. */
 export interface TakeAnswer extends PartAnswer {
@@ -34,40 +34,40 @@ export interface TakeAnswer extends PartAnswer {
 }
 
 /** Returns an answer for each part. Their states point into the store, and are valid until its next operation. */
-export function takeParts(keys: MemoryKeys, command: TakeCommand, now: number): TakeAnswer[] {
+export function takeParts(steps: KeySteps, command: TakeCommand, now: number): TakeAnswer[] {
   const { parts, waiter } = command;
-  const answers = locateKeys(keys, parts, now);
+  const answers = locateKeys(steps, parts, now);
 
   for (let index = 0; index < answers.length; index += 1) {
-    findWait(keys, command, answers[index]!, command.deniedUs?.[index] ?? 0);
+    findWait(steps, command, answers[index]!, command.deniedUs?.[index] ?? 0);
   }
   const isAllowed = !answers.some(deniesTake);
-  if (answers.some(affectsOtherUnits)) shareDenials(keys, answers, now);
+  if (answers.some(affectsOtherUnits)) shareDenials(steps, answers, now);
 
   for (const answer of answers) {
     const { part } = answer;
     if (waiter !== undefined) {
-      if (isAllowed) keys.waiters.remove(waiter, part, now);
-      else keys.waiters.add(waiter, part, now);
-      if (answer.wait > 0) answer.isBehind = keys.waiters.isBehind(waiter, part, now);
+      if (isAllowed) steps.waiters.remove(waiter, part, now);
+      else steps.waiters.add(waiter, part, now);
+      if (answer.wait > 0) answer.isBehind = steps.waiters.isBehind(waiter, part, now);
     }
 
     const isTaken = isAllowed && answer.wait === 0;
-    if (isTaken) takePart(keys, command, answer, now);
-    answer.held = keys.heldFor(part, answer.wait, now);
+    if (isTaken) takePart(steps, command, answer, now);
+    answer.held = steps.ledgers.heldFor(part, answer.wait, now);
     updateSlot(answer, isTaken && changesCounts(command, part));
   }
 
-  keys.space.trim(parts[0]!.policy, answers, now);
+  steps.space.trim(parts[0]!.policy, answers, now);
   return answers;
 }
 
 /** Finds or adds the key of each part, and never evicts one of them to make room for another. */
-function locateKeys(keys: MemoryKeys, parts: readonly Part[], now: number): TakeAnswer[] {
+function locateKeys(steps: KeySteps, parts: readonly Part[], now: number): TakeAnswer[] {
   const answers: TakeAnswer[] = [];
   for (const part of parts) {
-    const known = keys.space.find(part.policy, part.key, now);
-    const location = known ?? keys.add(part, now, answers);
+    const known = steps.space.findAndConvert(part.policy, part.key, now);
+    const location = known ?? steps.add(part, now, answers);
     answers.push({
       part,
       location,
@@ -86,7 +86,7 @@ function locateKeys(keys: MemoryKeys, parts: readonly Part[], now: number): Take
 
 /** Fills in how long a part must wait: for its limits, for a block, and in schedule() for its turn. */
 function findWait(
-  keys: MemoryKeys,
+  steps: KeySteps,
   { waiter }: TakeCommand,
   answer: TakeAnswer,
   minWaitUs: number,
@@ -98,7 +98,7 @@ function findWait(
   if (waiter === undefined) return;
 
   if (!part.policy.shadow) waitForLeakyBuckets(answer);
-  if (answer.wait === 0) answer.wait = keys.waiters.yieldFor(waiter, part, state.now);
+  if (answer.wait === 0) answer.wait = steps.waiters.yieldFor(waiter, part, state.now);
 }
 
 /** A leaky bucket allows other requests with a delay. A waiter is denied instead, until its slot is due. */
@@ -125,7 +125,7 @@ function affectsOtherUnits({ part, wait }: TakeAnswer): boolean {
  * A policy may count several units for a key, such as requests and tokens, and each is a part of its own. If one of
  * them is denied, shadow mode charges none of them, and `blockFor` blocks all of them.
  */
-function shareDenials(keys: MemoryKeys, answers: readonly TakeAnswer[], now: number): void {
+function shareDenials(steps: KeySteps, answers: readonly TakeAnswer[], now: number): void {
   for (const units of groupBy(answers, ({ part }) => nameOfKey(part)).values()) {
     const wait = Math.max(...units.map((unit) => unit.wait));
     if (wait === 0) continue;
@@ -133,7 +133,7 @@ function shareDenials(keys: MemoryKeys, answers: readonly TakeAnswer[], now: num
     // A block is not renewed while it lasts. A cost above the limit starts none, since no wait would allow that cost.
     const blockedUs = Math.max(...units.map((unit) => unit.blockedUs));
     const mayBlock = blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
-    const newlyBlocked = mayBlock ? blockOnCertainExcess(keys, units, now) : [];
+    const newlyBlocked = mayBlock ? blockOnCertainExcess(steps, units, now) : [];
 
     for (const unit of units) {
       const { shadow, blockUs } = unit.part.policy;
@@ -146,7 +146,7 @@ function shareDenials(keys: MemoryKeys, answers: readonly TakeAnswer[], now: num
 
 /** Blocks the units of a key if one of them has certainly exceeded a limit. Returns the units that it has blocked. */
 function blockOnCertainExcess(
-  keys: MemoryKeys,
+  steps: KeySteps,
   units: readonly TakeAnswer[],
   now: number,
 ): TakeAnswer[] {
@@ -157,7 +157,7 @@ function blockOnCertainExcess(
 
   let isCertain = false;
   for (const unit of blockable) {
-    const hasExceeded = recordDenial(keys, unit);
+    const hasExceeded = recordDenial(steps, unit);
     isCertain ||= hasExceeded;
   }
   if (!isCertain) return [];
@@ -169,11 +169,11 @@ function blockOnCertainExcess(
 }
 
 /** Charges the cost of a part, and fills in its receipt, with which the units can be given back. */
-function takePart(keys: MemoryKeys, command: TakeCommand, answer: TakeAnswer, now: number): void {
+function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now: number): void {
   const { permit = "", freshPermit, receiptUs = 0, record } = command;
   const { part, location, state } = answer;
   const { policy, key, cost } = part;
-  const refunds = receiptUs > 0 ? keys.keepRefunds(part, receiptUs, now) : undefined;
+  const refunds = receiptUs > 0 ? steps.ledgers.keepRefunds(part, receiptUs, now) : undefined;
 
   answer.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
   let storedPermit = "";
@@ -182,8 +182,8 @@ function takePart(keys: MemoryKeys, command: TakeCommand, answer: TakeAnswer, no
     storedPermit = permitName(location, key, freshPermit ? permit : ownCopy(permit));
   }
 
-  keys.onCharge?.(policy, key, cost);
-  if (changesCounts(command, part)) location.table.choose(location.slot, policy.choice);
+  steps.reportCharge(policy, key, cost);
+  if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
   answer.receipt = takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
 
   // The units of a reservation count as held until it is settled.
@@ -191,10 +191,10 @@ function takePart(keys: MemoryKeys, command: TakeCommand, answer: TakeAnswer, no
     const { ttlUs } = record;
     const hold = { at: latestStart(policy.limits, state), ends: now + ttlUs, ttlUs, held: cost };
     const afterAnyReset = Number.POSITIVE_INFINITY;
-    keys.changeHold(part, hold, afterAnyReset, now);
+    steps.ledgers.changeHold(part, hold, afterAnyReset, now);
     answer.receipt = { ...answer.receipt, holdAt: hold.at };
   }
-  location.table.weigh(location.slot);
+  location.table.recountBytes(location.slot);
 }
 
 /** Without a permit, a concurrency limit must have room, but counts nothing. */

@@ -14,19 +14,19 @@ import type { Policy } from "../../policy/policy.ts";
 import { MAX_RECORD_MS } from "../../policy/policy-settings.ts";
 import type { ResetCommand } from "../../ports/store.ts";
 import { stateAt } from "./key-space.ts";
-import { advanceState, type MemoryKeys } from "./memory-keys.ts";
+import { advanceState, type KeySteps } from "./key-steps.ts";
 
-export function resetKey(keys: MemoryKeys, command: ResetCommand, now: number): void {
+export function resetKey(steps: KeySteps, command: ResetCommand, now: number): void {
   if (command.only === undefined) {
-    resetAllLimits(keys, command, now);
+    resetAllLimits(steps, command, now);
   } else {
-    resetOneLimit(keys, command, command.only, now);
+    resetOneLimit(steps, command, command.only, now);
   }
 }
 
-function resetOneLimit(keys: MemoryKeys, command: ResetCommand, index: number, now: number): void {
+function resetOneLimit(steps: KeySteps, command: ResetCommand, index: number, now: number): void {
   const { policy, key } = command.part;
-  const location = keys.space.find(policy, key, now);
+  const location = steps.space.findAndConvert(policy, key, now);
   if (location === undefined) return;
 
   const keyState = stateAt(location, now);
@@ -34,23 +34,23 @@ function resetOneLimit(keys: MemoryKeys, command: ResetCommand, index: number, n
   clear(policy.limits[index]!, stateOfLimit(policy.limits, keyState, index));
 
   advanceState(policy, keyState);
-  location.table.weigh(location.slot);
+  location.table.recountBytes(location.slot);
 }
 
-function resetAllLimits(keys: MemoryKeys, { part, previous }: ResetCommand, now: number): void {
+function resetAllLimits(steps: KeySteps, { part, previous }: ResetCommand, now: number): void {
   const { policy, key } = part;
-  const location = keys.space.find(policy, key, now);
+  const location = steps.space.findAndConvert(policy, key, now);
   const keepsTotals = location !== undefined && !previous;
   const totals = keepsTotals
-    ? reduceToPreviousTotals(policy, keys.space.read(policy, key, now))
+    ? reduceToPreviousTotals(policy, steps.space.read(policy, key, now))
     : undefined;
 
-  keys.space.remove(policy, key);
-  if (totals !== undefined) keys.space.insert(policy, key, totals);
+  steps.space.remove(policy, key);
+  if (totals !== undefined) steps.space.insert(policy, key, totals);
 
   // Units taken before the reset must not be given back after it. So remember it for as long as a reservation can last.
-  const ledger = { ...keys.ledgers.open(part, now), resetAt: now, holds: [], tallies: [] };
-  keys.ledgers.keep(ledger, 1_000 * MAX_RECORD_MS, now);
+  const ledger = { ...steps.ledgers.open(part, now), resetAt: now, holds: [], tallies: [] };
+  steps.ledgers.keep(ledger, 1_000 * MAX_RECORD_MS, now);
 }
 
 /** Clears a copy of a key's state except for its previous totals. Returns undefined if it has none. */

@@ -71,7 +71,7 @@ export class RowReader {
   }
 
   #restoreRow(row: SavedRow, now: number): void {
-    const { ledgers, waiters } = this.#memory.commands.keys;
+    const { ledgers, waiters } = this.#memory.commands.steps;
     switch (row.kind) {
       case "key":
         this.#restoreKey(row, now);
@@ -127,7 +127,7 @@ export class RowReader {
 
       // Half of a file may be updates of known keys. Overwriting one is three times as fast as replacing it, but is
       // safe only if all keys of the table have the same limits and no metadata.
-      if (slot !== undefined && !table.mixed) {
+      if (slot !== undefined && !table.isMixed) {
         copyNumbers(state, table.stateOf(slot, now), policy.width);
         slotHints[writerSlot] = slot;
         continue;
@@ -143,7 +143,7 @@ export class RowReader {
 
   /** Returns whether the store had the key. */
   #removeKey(policy: Policy, key: CountName): boolean {
-    const location = this.#memory.keys.findAnywhere(policy, key);
+    const location = this.#memory.keys.findAsStored(policy, key);
     location?.table.remove(location.slot);
     return location !== undefined;
   }
@@ -186,7 +186,7 @@ export class RowReader {
   }
 
   #restoreLedger({ name, ledger }: LedgerRow): void {
-    const { ledgers } = this.#memory.commands.keys;
+    const { ledgers } = this.#memory.commands.steps;
     ledgers.records.delete(name);
     if (ledger !== undefined) ledgers.restore(ledger);
   }

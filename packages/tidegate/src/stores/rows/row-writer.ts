@@ -99,7 +99,7 @@ export class RowWriter {
   /** Adds the state of a key, or its absence. If the store was full, also adds the count that the key may share. */
   addKey(policy: Policy, key: string): void {
     const { keys } = this.#memory;
-    const location = keys.findAnywhere(policy, key);
+    const location = keys.findAsStored(policy, key);
     if (location === undefined) {
       this.#add({ kind: "key", policy: policy.name, key, state: undefined });
     } else {
@@ -108,7 +108,7 @@ export class RowWriter {
 
     if (keys.hashSeed === undefined) return;
     const sharedName = keys.sharedName(key);
-    const shared = keys.findAnywhere(policy, sharedName);
+    const shared = keys.findAsStored(policy, sharedName);
     if (shared !== undefined) this.#addState(policy.name, sharedName, shared);
   }
 
@@ -122,7 +122,7 @@ export class RowWriter {
       const key = table.keys[slot];
       if (key === undefined) continue;
 
-      const state = table.wholeOf(slot, ANY_TIME);
+      const state = table.stateWithMetadata(slot, ANY_TIME);
       if (state.entries || state.metadata) {
         this.#addState(policy, key, { table, slot });
         continue;
@@ -151,7 +151,7 @@ export class RowWriter {
   /** Adds the ledger of a key, or its absence. */
   addLedgerOf(policy: Policy, key: string): void {
     const name = nameOfLedger(policy, key);
-    const ledger = this.#memory.commands.keys.ledgers.records.findEvenIfExpired(name);
+    const ledger = this.#memory.commands.steps.ledgers.records.findEvenIfExpired(name);
     if (ledger === undefined) {
       this.#add({ kind: "ledger", name, ledger: undefined });
     } else {
@@ -194,7 +194,7 @@ export class RowWriter {
   /** Adds the numbers that belong to the whole store. */
   addStoreRow(): void {
     const { hashSeed } = this.#memory.keys;
-    const { noRefundsUs } = this.#memory.commands.keys.ledgers;
+    const { noRefundsUs } = this.#memory.commands.steps.ledgers;
     this.#add({ kind: "store", hashSeed, noRefundsUs });
   }
 
@@ -205,7 +205,7 @@ export class RowWriter {
 
   #addState(policy: string, key: CountName, { table, slot }: KeyLocation): void {
     const limits = table.limitsOf(slot);
-    const state = table.wholeOf(slot, ANY_TIME);
+    const state = table.stateWithMetadata(slot, ANY_TIME);
     const numbers: number[] = [];
     appendNumbers(numbers, state, widthOf(limits));
 

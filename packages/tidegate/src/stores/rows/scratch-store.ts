@@ -24,8 +24,8 @@ export function borrowStore(now: number): InMemory {
 
 /** Keeps a store for the next batch if it is cheap to empty: if it has nothing but keys, in a few tables. */
 export function returnStore(memory: InMemory): void {
-  const { records, keys } = memory.commands;
-  const hasOnlyKeys = records.size + keys.ledgers.records.size + keys.waiters.records.size === 0;
+  const { records, steps } = memory.commands;
+  const hasOnlyKeys = records.size + steps.ledgers.records.size + steps.waiters.records.size === 0;
   const tables = [...memory.keys.tables()];
   if (!hasOnlyKeys || tables.length > MAX_SPARE_TABLES) return;
 

@@ -18,26 +18,26 @@ const LIFTED = "(lifted)";
 
 /** @param askedAt when the store was called. A block that began after that stays. */
 export function liftBlock(memory: InMemory, policy: Policy, key: string, askedAt: number): void {
-  const location = memory.keys.findAnywhere(policy, key);
+  const location = memory.keys.findAsStored(policy, key);
   if (!location?.table.isBlocked(location.slot)) return;
 
   const { table, slot } = location;
-  const { blockedUntil, blockUs } = metadataOf(table.wholeOf(slot, memory.now()));
+  const { blockedUntil, blockUs } = metadataOf(table.stateWithMetadata(slot, memory.now()));
   const blockedAt = blockedUntil - blockUs;
   if (blockedAt > askedAt) return;
 
   table.unblock(slot);
-  table.choose(slot, LIFTED);
+  table.setChoice(slot, LIFTED);
 }
 
 /** Whether a key under `blockFor` has not been charged since its block was lifted. */
 export function isLifted(memory: InMemory, { policy, key }: Part): boolean {
   if (policy.blockUs === 0) return false;
 
-  const location = memory.keys.findAnywhere(policy, key);
+  const location = memory.keys.findAsStored(policy, key);
   if (location === undefined) return false;
 
-  const { choice } = metadataOf(location.table.wholeOf(location.slot, memory.now()));
+  const { choice } = metadataOf(location.table.stateWithMetadata(location.slot, memory.now()));
   return choice === LIFTED;
 }
 

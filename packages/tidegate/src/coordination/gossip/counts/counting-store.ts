@@ -44,12 +44,11 @@ export type CountingStore = ReturnType<typeof countingStore>;
 
 export function countingStore(options: InMemoryOptions = {}) {
   const memory = new InMemory(options);
-  memory.commands.keys.usedOf = usedOfLongestLimit;
   return Object.assign(memory, createTransferMethods(memory), createCountingMethods(memory));
 }
 
 /** Peers get a single count for all limits. Use the one with the longest window, where an error would last longest. */
-function usedOfLongestLimit({ limits }: Policy, state: State): number {
+export function usedOfLongestLimit({ limits }: Policy, state: State): number {
   const longest = limits.reduce((max, limit) => (limit.windowUs > max.windowUs ? limit : max));
   return consumed(longest, stateOfLimit(limits, state, limits.indexOf(longest)));
 }
@@ -60,13 +59,14 @@ function createCountingMethods(memory: InMemory) {
 
   function find(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = keys.tableOf(policy);
-    const slot = table.findAt(key.name, key.slot) ?? keys.find(policy, key.name, now)?.slot;
+    const slot =
+      table.findAt(key.name, key.slot) ?? keys.findAndConvert(policy, key.name, now)?.slot;
     if (slot === undefined) return undefined;
 
     key.slot = slot;
     key.name = table.keys[slot] as string;
     // The state may have been written under other limits. If so, convert it.
-    if (table.mixed) table.adopt(slot, policy.limits, now);
+    if (table.isMixed) table.convert(slot, policy.limits, now);
     return table.stateOf(slot, now);
   }
 
@@ -85,7 +85,11 @@ function createCountingMethods(memory: InMemory) {
     deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
       const state = findOrUnused(policy, key);
       const wait = Math.max(peek(policy.limits, state, cost), waitUs);
-      const held = memory.commands.keys.heldFor({ policy, key: key.name }, wait, state.now);
+      const held = memory.commands.steps.ledgers.heldFor(
+        { policy, key: key.name },
+        wait,
+        state.now,
+      );
       return createHinted(policy, key.name, state, { cost, wait, source: "local" }, held);
     },
 
@@ -140,7 +144,7 @@ function createTransferMethods(memory: InMemory) {
   function locationOf(policy: string, key: string, slot = 0) {
     const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
     if (table?.keys[slot] === key) return { table, slot };
-    return keys.findAnywhere(standInFor(policy), key);
+    return keys.findAsStored(standInFor(policy), key);
   }
 
   return {
@@ -155,7 +159,7 @@ function createTransferMethods(memory: InMemory) {
       if (table.resetAfter(slot, now) <= 0) return undefined;
 
       const limits = table.limitsOf(slot);
-      const state = table.wholeOf(slot, now);
+      const state = table.stateWithMetadata(slot, now);
       return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
     },
 

@@ -12,15 +12,8 @@ import { withLimits } from "../../../decisions/create-decision.ts";
 import { buildUsage } from "../../../decisions/usage.ts";
 import { type Crossing, findCrossings, type KeyLevels } from "../../../policy/crossings.ts";
 import type { Command, Outcome, Part, PartUsage } from "../../../ports/store.ts";
-import {
-  buildOutcome,
-  buildUntakenOutcome,
-  type NumberReader,
-  next,
-  type PartAnswer,
-  readPart,
-  withCrossings,
-} from "../../part-answer.ts";
+import { buildOutcome, buildUntakenOutcome, withCrossings } from "../../build-outcome.ts";
+import { type NumberReader, next, type PartAnswer, readPart } from "../../part-answer.ts";
 
 /** Twin of the statuses in lua/reply.lua. */
 const STATUS = {
