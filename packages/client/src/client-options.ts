@@ -8,8 +8,8 @@ import {
   hasFallback,
   invalid,
   optionError,
+  parseBoundedDuration,
   rejectPlaceholder,
-  validateDuration,
   validateWord,
 } from "tidegate/internal/options";
 import type { LocalFallback } from "./local-fallback.ts";
@@ -92,7 +92,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
     throw optionError("initialPolicies", "an object", initialPolicies);
   validateTelemetry(options.telemetry);
   validateFallback(options);
-  return { ...options, urls, timeoutMs: validateDuration("timeout", timeout, TIMEOUT) };
+  return { ...options, urls, timeoutMs: parseBoundedDuration("timeout", timeout, TIMEOUT) };
 }
 
 function validateFallback(options: ClientOptions): void {

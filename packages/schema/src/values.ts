@@ -5,8 +5,8 @@ import {
   HAS_PLACEHOLDER,
   hasPlaceholder,
   optionError,
+  parseBoundedDuration,
   parseDuration,
-  validateDuration,
   validateNumber,
   validateWord,
 } from "tidegate/internal/options";
@@ -114,7 +114,7 @@ export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
 /** A duration with its unit, such as "10s", in milliseconds. */
 export function duration(bounds?: DurationBounds): Schema<number> {
   return withUnit(
-    bounds ? (field, value) => validateDuration(field, value, bounds) : parseDuration,
+    bounds ? (field, value) => parseBoundedDuration(field, value, bounds) : parseDuration,
   );
 }
 

@@ -4,7 +4,7 @@ import {
   describeProblem,
   type FieldProblem,
   formatPath,
-  validateDuration,
+  parseBoundedDuration,
 } from "tidegate/internal/options";
 import {
   asWritten,
@@ -46,7 +46,7 @@ export const SCENARIO_EXAMPLE =
   "{ name: …, duration: 30s, nodes: { count: 5 }, traffic: […], configurations: {…} }";
 
 const durationIn = (range: typeof DURATION) =>
-  withUnit(asWritten<string | number>((field, value) => validateDuration(field, value, range)));
+  withUnit(asWritten<string | number>((field, value) => parseBoundedDuration(field, value, range)));
 
 export function trafficOf(stream: Schema<TrafficOptions>): Schema<readonly TrafficOptions[]> {
   const expected = "a list of 1 to 16 streams of requests";

@@ -21,7 +21,10 @@ export function combineDecisions(
 }
 
 /** Like combineDecisions(), but some parts may have no decision, or may have been denied because of overload. */
-export function combineShared(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
+export function combineListParts(
+  decisions: readonly (Decision | undefined)[],
+  rank: Rank,
+): Decision {
   const known = decisions.filter((decision) => decision !== undefined);
   const isOverloaded = known.some(({ source }) => source === "overload");
   if (!isOverloaded) return withDegraded(pickMostRestrictive(decisions, rank), known);

@@ -16,16 +16,16 @@ import type { Policy } from "../policy/policy.ts";
 import { createBlocked, type Decision, type LimitStatus, type Source } from "./decision.ts";
 
 /** How the limits of a key decided a request. */
-export interface KeyWaits {
+export interface Verdict {
   readonly cost: number;
   /** Microseconds until the hard limits have room and the block has ended: 0 if allowed, Infinity for never. */
-  readonly wait: number;
+  readonly waitUs: number;
   /** Microseconds until the key's block ends. Default: 0. */
   readonly blockedUs?: number | undefined;
   /** Whether the state includes the cost. Default: false, as for a peek. */
   readonly taken?: boolean;
   /** By limit, the wait before anything was taken. Optional if all limits are plain. */
-  readonly waits?: ArrayLike<number> | undefined;
+  readonly limitWaitsUs?: ArrayLike<number> | undefined;
   readonly source: Source;
 }
 
@@ -34,11 +34,11 @@ export function createDecision(
   policy: Policy,
   key: string,
   state: State,
-  verdict: KeyWaits,
+  verdict: Verdict,
 ): Decision {
   const { limits, nearRemaining } = policy;
-  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
-  const fits = wait === 0;
+  const { cost, waitUs, taken, limitWaitsUs, blockedUs = 0, source } = verdict;
+  const fits = waitUs === 0;
 
   // Find the limit with the fewest units left.
   let binding = 0;
@@ -54,7 +54,7 @@ export function createDecision(
   }
 
   // A denial describes its cause instead, which may be another limit, or the block.
-  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
+  if (waitUs > 0 && (limits.length > 1 || blockedUs > 0)) {
     const denying = findDenyingLimit(policy, state, verdict);
     if (denying === undefined && blockedUs > 0) return describeBlock(policy, key, verdict);
     binding = denying ?? 0;
@@ -72,15 +72,15 @@ export function createDecision(
     limitName: policy.limitNames[binding]!,
     limit: limit.limit,
     remaining,
-    retryAfterMs: allowed ? 0 : toRetryAfterMs(wait),
+    retryAfterMs: allowed ? 0 : toRetryAfterMs(waitUs),
     resetAfterMs: Math.ceil(resetAfterUs(limit, limitState) / 1_000),
     delayMs: isDelayed ? longestDelayMs(policy, taken ? cost : 0, state) : 0,
-    soft: waits !== undefined && fits && exceedsSoftLimit(policy, waits),
+    soft: limitWaitsUs !== undefined && fits && exceedsSoftLimit(policy, limitWaitsUs),
     nearLimit,
-    shadow: wait > 0 && policy.shadow,
+    shadow: waitUs > 0 && policy.shadow,
     source,
   };
-  if (remaining > 0 || wait > 0) return decision;
+  if (remaining > 0 || waitUs > 0) return decision;
 
   // The request fits, but leaves nothing for the next one.
   return withNextUnit(decision, nextUnitAfterUs(limit, limitState));
@@ -94,27 +94,27 @@ export function createHinted(
   policy: Policy,
   key: string,
   state: State,
-  verdict: KeyWaits,
+  verdict: Verdict,
   held: number,
 ): Decision {
-  if (held === 0 || verdict.wait <= HELD_RETRY_US) {
+  if (held === 0 || verdict.waitUs <= HELD_RETRY_US) {
     return createDecision(policy, key, state, verdict);
   }
 
   const hinted = shortenWaits(policy, state, verdict, held);
   const decision = createDecision(policy, key, state, hinted);
-  const lacksOnlyHeld = hinted.wait <= HELD_RETRY_US && !decision.allowed;
+  const lacksOnlyHeld = hinted.waitUs <= HELD_RETRY_US && !decision.allowed;
   return lacksOnlyHeld ? { ...decision, onlyHeld: true } : decision;
 }
 
 /** Replaces the wait of each hard limit that would have room once the held units are back. */
-function shortenWaits(policy: Policy, state: State, verdict: KeyWaits, held: number): KeyWaits {
+function shortenWaits(policy: Policy, state: State, verdict: Verdict, held: number): Verdict {
   const { cost, blockedUs = 0 } = verdict;
   let longestUs = Math.max(HELD_RETRY_US, blockedUs);
   let isShortened = false;
 
-  const waits = mapLimits(policy.limits, state, (limit, limitState) => {
-    const exactUs = verdict.waits?.[limitState.index] ?? waitFor(limit, limitState, cost);
+  const limitWaitsUs = mapLimits(policy.limits, state, (limit, limitState) => {
+    const exactUs = verdict.limitWaitsUs?.[limitState.index] ?? waitFor(limit, limitState, cost);
     if (limit.soft || exactUs <= HELD_RETRY_US) return exactUs;
 
     const spent = Math.max(consumed(limit, limitState) - held, 0);
@@ -126,7 +126,7 @@ function shortenWaits(policy: Policy, state: State, verdict: KeyWaits, held: num
     longestUs = Math.max(longestUs, exactUs);
     return exactUs;
   });
-  return isShortened ? { ...verdict, wait: longestUs, waits } : verdict;
+  return isShortened ? { ...verdict, waitUs: longestUs, limitWaitsUs } : verdict;
 }
 
 /** Adds the numbers of every limit to the decision of a peek. */
@@ -152,17 +152,17 @@ export function withNextUnit(decision: Decision, afterUs: number): Decision {
 function findDenyingLimit(
   { limits }: Policy,
   keyState: State,
-  { cost, wait, waits }: KeyWaits,
+  { cost, waitUs, limitWaitsUs }: Verdict,
 ): number | undefined {
-  const limitWaits =
-    waits ?? mapLimits(limits, keyState, (limit, state) => waitFor(limit, state, cost));
-  const found = limits.findIndex(({ soft }, index) => !soft && limitWaits[index] === wait);
+  const waitsUs =
+    limitWaitsUs ?? mapLimits(limits, keyState, (limit, state) => waitFor(limit, state, cost));
+  const found = limits.findIndex(({ soft }, index) => !soft && waitsUs[index] === waitUs);
   return found === -1 ? undefined : found;
 }
 
-function describeBlock(policy: Policy, key: string, verdict: KeyWaits): Decision {
-  const { wait, blockedUs = 0, source } = verdict;
-  const retryMs = Math.ceil(wait / 1_000);
+function describeBlock(policy: Policy, key: string, verdict: Verdict): Decision {
+  const { waitUs, blockedUs = 0, source } = verdict;
+  const retryMs = Math.ceil(waitUs / 1_000);
   const leftMs = Math.ceil(blockedUs / 1_000);
   return { ...createBlocked(policy.name, key, { retryMs, leftMs, shadow: policy.shadow }), source };
 }
@@ -171,8 +171,8 @@ function toRetryAfterMs(waitUs: number): number | null {
   return waitUs === Number.POSITIVE_INFINITY ? null : Math.ceil(waitUs / 1_000);
 }
 
-function exceedsSoftLimit(policy: Policy, waits: ArrayLike<number>): boolean {
-  return policy.limits.some((limit, index) => limit.soft && waits[index]! > 0);
+function exceedsSoftLimit(policy: Policy, limitWaitsUs: ArrayLike<number>): boolean {
+  return policy.limits.some((limit, index) => limit.soft && limitWaitsUs[index]! > 0);
 }
 
 /** Returns how long a request must wait for its turn in the leaky buckets. The state has `takenUnits` of its own. */

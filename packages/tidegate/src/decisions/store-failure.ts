@@ -8,9 +8,9 @@ import type { Decision } from "./decision.ts";
 /** Creates the decision of a policy that fails open, with the numbers of an unused key. */
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
   // A cost above the limit is denied in any case.
-  const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
+  const waitUs = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
   const unused = freshState(policy.limits, now);
-  return createDecision(policy, key, unused, { cost, wait, source: "fail-open" });
+  return createDecision(policy, key, unused, { cost, waitUs, source: "fail-open" });
 }
 
 /**

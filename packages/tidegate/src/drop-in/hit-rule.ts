@@ -5,7 +5,7 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import { fixedWindow } from "../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../algorithms/sliding-log/definition.ts";
 import { slidingWindow } from "../algorithms/sliding-window/definition.ts";
-import { MAX_DURATION_MS } from "../options/duration.ts";
+import { MAX_DURATION_MS } from "../options/duration-text.ts";
 import { MAX_UNITS } from "../options/options.ts";
 
 /** The numbers of one call. */

@@ -13,7 +13,7 @@ export { requestError } from "../policy/request.ts";
 
 // Single values: numbers, names, durations, URLs and credentials.
 
-export { type DurationBounds, parseDuration, validateDuration } from "../options/duration.ts";
+export { type DurationBounds, parseBoundedDuration, parseDuration } from "../options/duration.ts";
 export {
   MAX_UNITS,
   NAME_PATTERN,

@@ -100,12 +100,13 @@ function bitOf(address: IpAddress, index: number): 0 | 1 {
   return group & (0x8000 >> (index & 15)) ? 1 : 0;
 }
 
-/** Returns the length of the smallest range that contains both. */
+/** Returns the length of the smallest range that contains both. They must be both IPv4 or both IPv6. */
 function sharedBits(a: Range, b: Range): number {
-  // Two equal IPv4 addresses also run to the last group of IPv6. The lengths then bound the result.
+  const lastGroup = a.address.length - 1;
   let group = 0;
-  while (group < 7 && a.address[group] === b.address[group]) group += 1;
+  while (group < lastGroup && a.address[group] === b.address[group]) group += 1;
 
+  // XOR leaves a 1 where the groups differ. clz32() counts the zeros before it in 32 bits, but a group has only 16.
   const bitsInGroup = Math.clz32(a.address[group]! ^ b.address[group]!) - 16;
   return Math.min(16 * group + bitsInGroup, a.length, b.length);
 }
@@ -130,13 +131,18 @@ export function canonicalKey(key: string): string {
   return range === undefined ? key : `${formatAddress(range.address)}/${range.length}`;
 }
 
+/** Whether a key is an IP address or a range. It may still be one that rejectMalformedRange() throws for. */
+export function isAddressRange(key: string): boolean {
+  return parseRange(key) !== undefined;
+}
+
 /**
- * Returns whether the key of an override is an address or a range.
+ * Checks a key that looks like an address or a range. Any other key passes.
  * @throws TidegateError INVALID_OPTION with the right spelling, if it would match no client, or not the intended ones.
  */
-export function isAddressRange(field: FieldName, key: string): boolean {
+export function rejectMalformedRange(field: FieldName, key: string): void {
   const range = parseRange(key);
-  if (range === undefined && !OTHER_NOTATION.test(key)) return false;
+  if (range === undefined && !OTHER_NOTATION.test(key)) return;
   if (range === undefined || range.length > 16 * range.address.length) {
     throw optionError(field, 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"', key);
   }
@@ -162,5 +168,4 @@ export function isAddressRange(field: FieldName, key: string): boolean {
     const single = `"${formatAddress(address)}/128" if your keys are single addresses`;
     throw optionError(field, `${network}, or ${single}`, key);
   }
-  return true;
 }

@@ -1,14 +1,14 @@
 // Parses rates: "10/s", "100/15m", "5 per minute". If another notation would express a rejected rate, the error
 // suggests it.
 
+import { formatPeriod } from "./duration.ts";
 import {
   type DecimalNumber,
-  formatPeriod,
   MAX_DURATION_MS,
   MAX_TEXT_LENGTH,
-  readDuration,
   readNumber,
-} from "./duration.ts";
+  tryParseDuration,
+} from "./duration-text.ts";
 import { MAX_UNITS, NONE_OR_UNLIMITED, optionError } from "./options.ts";
 import { type FieldName, show } from "./problem.ts";
 
@@ -57,7 +57,7 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   if (period.text === "") throw malformed(`${read}, but no duration after ${show(rest)}`);
 
   const isBareUnit = /^[a-zµμ]+$/i.test(period.text);
-  const duration = readDuration(isBareUnit ? `1${period.text}` : period.text);
+  const duration = tryParseDuration(isBareUnit ? `1${period.text}` : period.text);
   if (duration.kind === "out-of-range") throw optionError(field, IN_RANGE, value);
   if (duration.kind === "unread") {
     const why = duration.problem === "" ? "" : `: ${duration.problem}`;

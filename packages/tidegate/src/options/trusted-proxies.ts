@@ -1,7 +1,7 @@
 // Finds the client in X-Forwarded-For. Each proxy appends its peer, so only the last entries can be trusted: the client
 // may have written the others.
 
-import { AddressRanges, isAddressRange } from "./address-ranges.ts";
+import { AddressRanges, isAddressRange, rejectMalformedRange } from "./address-ranges.ts";
 import { bareAddress } from "./client-ip.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
@@ -26,7 +26,11 @@ export function validateTrustProxy(value: TrustedProxies): TrustedProxies {
 
 /** @throws TidegateError INVALID_OPTION with `field`, unless the value is an IP address or range. */
 export function validateProxyRange(field: FieldName, value: unknown): string {
-  if (typeof value === "string" && isAddressRange(field, asRange(value))) return value;
+  if (typeof value === "string") {
+    const range = asRange(value);
+    rejectMalformedRange(field, range);
+    if (isAddressRange(range)) return value;
+  }
   throw optionError(field, 'an IP address or range such as "10.0.0.0/8"', value);
 }
 

@@ -3,7 +3,7 @@
 // - It passes on a header of another API, such as a Retry-After with seconds or a date. That is cut to one day, because
 //   one wrong header would otherwise stop all workers for years.
 
-import { MAX_DURATION_MS, readDuration } from "../options/duration.ts";
+import { MAX_DURATION_MS, tryParseDuration } from "../options/duration-text.ts";
 import { FIRST_UNIX_MS, readHeaderTime, roundWait, splitHeader } from "../options/header-time.ts";
 import { show } from "../options/problem.ts";
 import { rejectBareNumber, requestError } from "./request.ts";
@@ -43,7 +43,7 @@ function readLength(duration: unknown): number | undefined {
   if (typeof duration !== "string" || HEADER_DURATION.test(duration)) return undefined;
   if (COMPUTED_WAIT.test(duration)) return roundWait(Number.parseFloat(duration));
 
-  const reading = readDuration(duration);
+  const reading = tryParseDuration(duration);
   return reading.kind === "duration" ? reading.milliseconds : undefined;
 }
 

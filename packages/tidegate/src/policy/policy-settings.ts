@@ -2,7 +2,7 @@
 // durations to numbers. policy-options.ts explains each setting.
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import { parseDurationWithUnit, validateDuration } from "../options/duration.ts";
+import { parseBoundedDuration, parseDurationWithUnit } from "../options/duration.ts";
 import {
   optionError,
   validateFlag,
@@ -96,7 +96,7 @@ function readSharing(settings: PolicySettings) {
     partition = "full",
   } = settings;
   return {
-    timeoutMs: validateDuration("timeout", timeout, {
+    timeoutMs: parseBoundedDuration("timeout", timeout, {
       range: "of at most 1s",
       maxMs: MAX_TIMEOUT_MS,
     }),

@@ -52,7 +52,14 @@ export function buildUntakenOutcome(
 function buildDecision(part: Part, answer: PartAnswer, source: Source): StoreDecision {
   const { policy, key, cost } = part;
   const { state, wait, waits, blockedUs, receipt, held, isBehind } = answer;
-  const verdict = { cost, wait, taken: receipt !== undefined, waits, blockedUs, source };
+  const verdict = {
+    cost,
+    waitUs: wait,
+    taken: receipt !== undefined,
+    limitWaitsUs: waits,
+    blockedUs,
+    source,
+  };
   let decision: StoreDecision = createHinted(policy, key, state, verdict, held);
 
   // This denial has started no block, but the next one may. So it must not be answered from a cache.

@@ -6,7 +6,7 @@
 //         └─ request "org"  ─── part org
 
 import { HELD_RETRY_US } from "../../algorithms/state/holds.ts";
-import { combineShared } from "../../decisions/combine.ts";
+import { combineListParts } from "../../decisions/combine.ts";
 import {
   type Decision,
   isCounted,
@@ -68,7 +68,7 @@ function combineRequests(list: PartList, given: PartDecisions | undefined): Deci
   // The lowest rank supplies the numbers. Those of a shadow policy must not reach its clients.
   const rank = (decision: Decision, index: number) =>
     isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : decision.remaining;
-  return { ...combineShared(decisions, rank), parts: decisions };
+  return { ...combineListParts(decisions, rank), parts: decisions };
 }
 
 /** Returns undefined if the request was not decided, because another one of its list was denied. */
@@ -102,7 +102,7 @@ function combineUnits(
   if (isUndecided) return undefined;
 
   // The remaining amounts of different units can only be compared as shares.
-  return combineShared(decisions, ({ remaining, limit }) => remaining / (limit || 1));
+  return combineListParts(decisions, ({ remaining, limit }) => remaining / (limit || 1));
 }
 
 /** Looks under all units of the request's policy, because a node may have cached the key's block for another unit. */

@@ -152,7 +152,7 @@ export class CreditAccount {
       const used = Math.ceil(usedInStore + this.#owed + this.#paying);
       raise(limit, limitState, Math.min(used, limit.limit));
     });
-    return createDecision(this.#policy, this.key, state, { cost, wait: 0, source: "credit" });
+    return createDecision(this.#policy, this.key, state, { cost, waitUs: 0, source: "credit" });
   }
 
   #estimateUsedInStore(limitIndex: number): number {

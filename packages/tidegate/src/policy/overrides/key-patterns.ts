@@ -4,7 +4,11 @@
 // and of the suffix after it. "vip-*" and "bot-*" both have the shape (4, 0). For each shape, a lookup hashes that many
 // characters at both ends of the key, and looks the hash up. So its time depends only on the number of shapes.
 
-import { AddressRanges, isAddressRange } from "../../options/address-ranges.ts";
+import {
+  AddressRanges,
+  isAddressRange,
+  rejectMalformedRange,
+} from "../../options/address-ranges.ts";
 import { optionError } from "../../options/options.ts";
 import type { FieldName } from "../../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "../counted-key.ts";
@@ -41,7 +45,7 @@ export class KeyPatterns<Entry> {
 
   /** Sets the entry of a key, a range or a pattern that validatePattern() accepts; undefined deletes it. */
   set(pattern: string, entry: Entry | undefined): void {
-    if (isAddressRange("key", pattern)) {
+    if (isAddressRange(pattern)) {
       this.#ranges.set(pattern, entry);
     } else if (pattern.includes("*")) {
       this.#setPattern(pattern, entry);
@@ -182,6 +186,5 @@ export function validatePattern(field: FieldName, pattern: unknown): void {
   if (pattern.indexOf("*") !== pattern.lastIndexOf("*")) {
     throw optionError(field, 'a key, or a pattern with one "*"', pattern);
   }
-  // This throws for a malformed IP range. Its result does not matter here.
-  isAddressRange(field, pattern);
+  rejectMalformedRange(field, pattern);
 }

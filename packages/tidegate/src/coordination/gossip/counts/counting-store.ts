@@ -90,7 +90,7 @@ function createCountingMethods(memory: InMemory) {
         wait,
         state.now,
       );
-      return createHinted(policy, key.name, state, { cost, wait, source: "local" }, held);
+      return createHinted(policy, key.name, state, { cost, waitUs: wait, source: "local" }, held);
     },
 
     /** Returns the state of a key, advanced to the present; undefined if the key is unused. */

@@ -36,7 +36,7 @@ export function readCheck(
     throw new Error("the script denied a request within the limits");
   }
 
-  const verdict = { cost, wait, taken, blockedUs, source: "store" } as const;
+  const verdict = { cost, waitUs: wait, taken, blockedUs, source: "store" } as const;
   const decision = createHinted(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
