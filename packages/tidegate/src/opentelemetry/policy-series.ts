@@ -62,10 +62,9 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string): PolicySe
 function createRemainingHistogram(
   series: (name: string, labels?: Record<string, string>) => Series,
 ): (remaining: number) => void {
-  const buckets = [...REMAINING_BOUNDS, Number.POSITIVE_INFINITY].map((bound) => {
-    const le = Number.isFinite(bound) ? `${bound}` : "+Inf";
-    return { bound, total: series("token_bucket_size_bucket", { le }) };
-  });
+  const bucket = (le: string) => series("token_bucket_size_bucket", { le });
+  const buckets = REMAINING_BOUNDS.map((bound) => ({ bound, total: bucket(`${bound}`) }));
+  const unbounded = bucket("+Inf");
   const count = series("token_bucket_size_count");
   const sum = series("token_bucket_size_sum");
   const largestFirst = buckets.toReversed();
@@ -73,9 +72,11 @@ function createRemainingHistogram(
   return (remaining) => {
     // The buckets are cumulative: each counts all values up to its bound.
     for (const { bound, total } of largestFirst) {
-      if (remaining > bound) break;
+      const isInBucket = remaining <= bound;
+      if (!isInBucket) break;
       total.value += 1;
     }
+    unbounded.value += 1;
     count.value += 1;
     sum.value += remaining;
   };

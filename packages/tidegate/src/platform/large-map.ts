@@ -7,8 +7,8 @@ import { fnv1a } from "./fnv1a.ts";
 const MAX_FIRST_KEYS = 131_072;
 const SHARDS = 256;
 
-/** It keeps the order of insertion only while it is small. No value may be undefined. */
-export class LargeMap<Value, Key extends string | number = string> {
+/** It keeps the order of insertion only while it is small. No value may be undefined or null. */
+export class LargeMap<Value extends NonNullable<unknown>, Key extends string | number = string> {
   readonly #first = new Map<Key, Value>();
   /** Empty until the first map is full. */
   readonly #shards: Map<Key, Value>[] = [];
