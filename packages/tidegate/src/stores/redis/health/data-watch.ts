@@ -21,6 +21,7 @@ const MARK_TTL_US = DAY_US;
 
 /**
  * Updates a mark, which is the string "SINCE WRITES FORMAT", and returns it with the format of the previous writer.
+ * If it finds "1700000000123456 7 x", it stores write 8 with our format, and returns "1700000000123456 8 x".
  * All versions of Tidegate share the mark, so its name and layout must stay.
  */
 const UPDATE_MARK = `
@@ -37,6 +38,17 @@ interface Mark {
   readonly otherFormat: string | undefined;
 }
 
+interface MarkReading extends Mark {
+  readonly readAtUs: number;
+}
+
+interface Findings {
+  /** The key of the first mark that Redis has lost. */
+  readonly lostKey: string | undefined;
+  /** A key format that is not ours. If the shards report several, the one in the last reply. */
+  readonly otherFormat: string | undefined;
+}
+
 export interface DataWatchOptions {
   readonly commands: RedisCommands;
   readonly shards: Pick<Shards, "isKnown" | "groupOf">;
@@ -49,7 +61,7 @@ export interface DataWatchOptions {
 export class DataWatch {
   readonly #options: DataWatchOptions;
   /** The marks as last read, by Redis key. */
-  readonly #marks = new Map<string, Mark & { readonly readAtUs: number }>();
+  readonly #marks = new Map<string, MarkReading>();
   #inspectedAt = Number.NEGATIVE_INFINITY;
   #intervalUs = INTERVAL_US;
   /** The name of a policy whose counts last a day or more, so that Redis should write them to disk. */
@@ -89,33 +101,36 @@ export class DataWatch {
     if (!isFirst) {
       for (const key of keys) void inspectServer?.(key);
     }
-
-    const asksPersistence = this.#longPolicy !== undefined && !this.#isPersistenceKnown;
-    const [isVolatile, ...findings] = await Promise.all([
-      asksPersistence && this.#lacksAppendOnlyFile(keys[0]!).catch(() => false),
-      ...keys.map((key) => this.#updateMark(key, nowUs).catch(() => undefined)),
-    ]);
-
-    const lostKey = keys.find((_, index) => findings[index]?.isLost);
-    if (lostKey !== undefined) this.#warn(await this.#explainLoss(lostKey));
-
-    const otherFormat = findings.findLast((finding) => finding?.otherFormat)?.otherFormat;
-    if (otherFormat !== undefined) this.#warn(otherVersion(otherFormat));
-
-    if (isVolatile) this.#warn(notPersistent(this.#longPolicy));
+    await this.#warnOfRisks(keys, nowUs);
   }
 
-  /** Updates a mark, and compares it with the last reading. */
-  async #updateMark(key: string, nowUs: number) {
-    const last = this.#marks.get(key);
-    const mark = await writeMark(this.#options.commands, key);
-    this.#marks.set(key, { ...mark, readAtUs: nowUs });
+  /** @param keys those of the marks. */
+  async #warnOfRisks(keys: readonly string[], nowUs: number): Promise<void> {
+    const persistence = this.#findPersistenceWarning(keys[0]!);
+    const { lostKey, otherFormat } = await this.#updateMarks(keys, nowUs);
+    const persistenceWarning = await persistence;
 
-    // After a long time without calls, the mark may simply have expired.
-    const shouldExist = last !== undefined && nowUs - last.readAtUs < 0.9 * MARK_TTL_US;
-    // A new mark has another start. One from an older snapshot has too few writes.
-    const isLost = shouldExist && (mark.since !== last.since || mark.writes <= last.writes);
-    return { isLost, otherFormat: mark.otherFormat };
+    if (lostKey !== undefined) this.#warn(await this.#explainLoss(lostKey));
+    if (otherFormat !== undefined) this.#warn(otherVersion(otherFormat));
+    if (persistenceWarning !== undefined) this.#warn(persistenceWarning);
+  }
+
+  /** Updates all marks at once, and compares each with its last reading. */
+  async #updateMarks(keys: readonly string[], nowUs: number): Promise<Findings> {
+    const lostKeys = new Set<string>();
+    let otherFormat: string | undefined;
+
+    const update = async (key: string) => {
+      const last = this.#marks.get(key);
+      const mark = { ...(await writeMark(this.#options.commands, key)), readAtUs: nowUs };
+      this.#marks.set(key, mark);
+
+      if (last !== undefined && wasLostBetween(last, mark)) lostKeys.add(key);
+      otherFormat = mark.otherFormat ?? otherFormat;
+    };
+    await Promise.allSettled(keys.map(update));
+
+    return { lostKey: keys.find((key) => lostKeys.has(key)), otherFormat };
   }
 
   /** A restart resets Redis' count of evicted keys. So if there are any, the mark may just have been evicted. */
@@ -125,10 +140,18 @@ export class DataWatch {
     return evictedKeys === "0" ? LOST_DATA : evicts(evictedKeys);
   }
 
-  async #lacksAppendOnlyFile(key: string): Promise<boolean> {
-    const info = await readInfo(this.#options.commands, key, "persistence");
-    this.#isPersistenceKnown = true;
-    return info.includes("aof_enabled:0");
+  /** If a policy has long counts, asks Redis whether it writes them to disk. After one answer, it asks no more. */
+  async #findPersistenceWarning(key: string): Promise<Warning | undefined> {
+    const policy = this.#longPolicy;
+    if (policy === undefined || this.#isPersistenceKnown) return undefined;
+
+    try {
+      const info = await readInfo(this.#options.commands, key, "persistence");
+      this.#isPersistenceKnown = true;
+      return info.includes("aof_enabled:0") ? notPersistent(policy) : undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   #warn(warning: Warning): void {
@@ -146,6 +169,13 @@ export async function warnOfOtherVersion(
 ): Promise<void> {
   const mark = await writeMark(commands, markKey(prefix, "ping")).catch(() => undefined);
   if (mark?.otherFormat !== undefined) warn(otherVersion(mark.otherFormat));
+}
+
+function wasLostBetween(last: MarkReading, next: MarkReading): boolean {
+  // After a long time without calls, the mark may simply have expired.
+  const shouldExist = next.readAtUs - last.readAtUs < 0.9 * MARK_TTL_US;
+  // A new mark has another start. One from an older snapshot has too few writes.
+  return shouldExist && (next.since !== last.since || next.writes <= last.writes);
 }
 
 function markKey(prefix: string, tag: string): string {
@@ -180,7 +210,7 @@ function otherVersion(format: string): Warning {
   return { code: "TIDEGATE_OTHER_VERSION", message };
 }
 
-function notPersistent(policy: string | undefined): Warning {
+function notPersistent(policy: string): Warning {
   const message =
     `Redis has appendonly no, but the counts of policy ${policy} last a day or more. A restart of Redis can ` +
     "lose everything counted since its last snapshot. Set appendonly yes in Redis.";
