@@ -3,29 +3,24 @@
 //
 // A batch leaves before the end of its tick in two cases:
 // - It is full, or the next command has one of its keys under other limits.
-// - Redis is idle, and half as many commands have arrived as in the tick before. Redis then works while this process
-//   does, instead of after it.
+// - Redis is idle, and the first half of the tick's commands has arrived: see earlySendThreshold().
 
 import { isBug, OVERLOADED } from "../../errors.ts";
-import { IS_WORKER } from "../../platform/node-module.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { storeUnavailable } from "./faults.ts";
+import { InFlight } from "./in-flight.ts";
 import { ScriptBatch } from "./protocol/batch.ts";
 import type { Pending } from "./protocol/command.ts";
 import type { KeyNames } from "./protocol/key.ts";
 import type { Readiness } from "./readiness.ts";
 import type { RedisCommands } from "./redis-commands.ts";
-import type { ScriptCall, ScriptCalls } from "./script-calls.ts";
+import type { ScriptCalls, Tick } from "./script-calls.ts";
 import type { Shards } from "./shards.ts";
 
 /** A tick with fewer commands is not sent in halves: the second call would cost Redis more than a tenth of its time. */
 const MIN_COMMANDS_TO_SPLIT = 20;
-/** One process makes fewer commands in a second, and this many take tens of megabytes. */
-const MAX_COMMANDS_IN_FLIGHT = 100_000;
-/** A call takes about a kilobyte. In a Cluster, each command may need a call of its own. */
-const MAX_CALLS_IN_FLIGHT = 10_000;
 
 export interface BatchOptions {
   /** Returns the Redis key for a key of a policy. */
@@ -46,22 +41,20 @@ interface Server {
   readonly readiness: Readiness;
 }
 
+/** Names the keys that may share a batch, such as a slot of a Cluster. Without shards, it is `undefined` for all. */
+type Group = string | number | undefined;
+
 export class BatchSender {
   readonly #server: Server;
   readonly #options: BatchOptions;
-  readonly #idleCallbacks: (() => void)[] = [];
+  readonly #inFlight = new InFlight();
 
-  /** The unsent batch of each group of keys. Without shards, the only group is `undefined`. */
-  #batches = new Map<string | number | undefined, ScriptBatch>();
+  #unsent = new Map<Group, ScriptBatch>();
   #isFlushScheduled = false;
   /** Shared by the calls of the present tick, so that one that leaves early can count its timeout from the end. */
-  #tick = { endedAt: 0 };
+  #tick: Tick = { endedAt: 0 };
   /** Number of commands at which the batches leave before the end of their tick, if Redis is idle. */
-  #sendEarlyAt = Number.POSITIVE_INFINITY;
-  /** Commands without an answer, including those of the unsent batches. */
-  #commandsInFlight = 0;
-  /** Only a number, because a Set of the calls would keep answered ones alive: see #sendAll(). */
-  #callsInFlight = 0;
+  #earlySendThreshold = Number.POSITIVE_INFINITY;
 
   constructor(server: Server, options: BatchOptions) {
     this.#server = server;
@@ -73,131 +66,130 @@ export class BatchSender {
    * @throws OVERLOADED if too many commands or calls are in flight, as in a burst on many shards.
    */
   add(policy: Policy, key: string, pending: Pending): void {
-    if (this.#isOverloaded()) throw OVERLOADED;
+    const inFlight = this.#inFlight;
+    if (inFlight.isOverloaded) throw OVERLOADED;
 
-    const { nameOf, maxBatch } = this.#options;
-    const { groupOf } = this.#server.shards;
-    const group = groupOf?.(nameOf(policy.name, key));
+    const { nameOf, maxBatch, clock } = this.#options;
+    const group = this.#server.shards.groupOf?.(nameOf(policy.name, key));
+    const batch = this.#collect(group, policy, key, pending);
 
-    let batch = this.#batches.get(group);
-    const sizeBefore = batch?.size ?? 0;
-    if (batch?.add(policy, key, pending)) {
-      this.#commandsInFlight += batch.size - sizeBefore;
-    } else {
-      batch = new ScriptBatch(nameOf, groupOf);
-      batch.add(policy, key, pending);
-      this.#replaceBatch(group, batch);
-      this.#commandsInFlight += batch.size;
-    }
-
-    if (this.isIdle && this.#commandsInFlight >= this.#sendEarlyAt) {
-      this.#sendAll(this.#options.clock.now(), this.#tick);
+    if (inFlight.isIdle && inFlight.commands >= this.#earlySendThreshold) {
+      this.#sendAll(this.#tick, clock.now());
     } else if (batch.size >= maxBatch) {
-      this.#batches.delete(group);
-      this.#send(batch);
+      this.#unsent.delete(group);
+      this.#sendWhenConnected(batch, this.#tick);
     }
   }
 
   /** Ends the tick, and sends all its batches. */
   readonly flush = (): void => {
-    const nowUs = this.#options.clock.now();
+    const { clock, splitsTicks } = this.#options;
+    const nowUs = clock.now();
     const tick = this.#tick;
     tick.endedAt = nowUs;
     this.#tick = { endedAt: 0 };
 
-    // Expect the next tick to be like this one. A lone command has no others to wait for, so it is sent at once too.
-    const count = this.#commandsInFlight;
-    const splitsNext = this.#options.splitsTicks && (count === 1 || count >= MIN_COMMANDS_TO_SPLIT);
-    this.#sendEarlyAt = splitsNext ? count / 2 : Number.POSITIVE_INFINITY;
-
-    this.#sendAll(nowUs, tick);
+    if (splitsTicks) this.#earlySendThreshold = earlySendThreshold(this.#inFlight.commands);
+    this.#sendAll(tick, nowUs);
   };
 
   /** Whether no call is in flight. */
   get isIdle(): boolean {
-    return this.#callsInFlight === 0;
+    return this.#inFlight.isIdle;
   }
 
   /** Resolves when the last call in flight ends. Call it only while there is one. */
   whenIdle(): Promise<void> {
-    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
+    return this.#inFlight.whenIdle();
   }
 
-  #isOverloaded(): boolean {
-    const isFull =
-      this.#commandsInFlight >= MAX_COMMANDS_IN_FLIGHT ||
-      this.#callsInFlight >= MAX_CALLS_IN_FLIGHT;
-    // A Cloudflare Worker drops the calls of a request that has ended, so they would count as in flight for ever.
-    return isFull && !IS_WORKER;
-  }
+  /** Puts a command into the unsent batch of its group, or into a new one. Returns that batch. */
+  #collect(group: Group, policy: Policy, key: string, pending: Pending): ScriptBatch {
+    const earlier = this.#unsent.get(group);
+    const sizeBefore = earlier?.size ?? 0;
+    if (earlier?.add(policy, key, pending)) {
+      this.#inFlight.addCommands(earlier.size - sizeBefore);
+      return earlier;
+    }
 
-  /** Makes `batch` the one that collects the commands of a group. An earlier one is sent, to keep their order. */
-  #replaceBatch(group: string | number | undefined, batch: ScriptBatch): void {
-    const earlier = this.#batches.get(group);
-    if (earlier !== undefined) this.#send(earlier);
+    const batch = new ScriptBatch(this.#options.nameOf, this.#server.shards.groupOf);
+    batch.add(policy, key, pending);
+    // The earlier batch must leave first, so that the commands of a key keep their order.
+    if (earlier !== undefined) this.#sendWhenConnected(earlier, this.#tick);
 
     if (!this.#isFlushScheduled) this.#options.scheduler.afterTick(this.flush);
     this.#isFlushScheduled = true;
-    this.#batches.set(group, batch);
+    this.#unsent.set(group, batch);
+    this.#inFlight.addCommands(batch.size);
+    return batch;
   }
 
-  #sendAll(nowUs: number, tick: { endedAt: number }): void {
+  #sendAll(tick: Tick, nowUs: number): void {
     const { commands, readiness } = this.#server;
-    const batches = this.#batches;
+    const batches = this.#unsent;
     this.#isFlushScheduled = false;
     if (batches.size === 0) return;
 
     const releaseWrites = batches.size > 1 ? commands.holdWrites?.() : undefined;
     // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
     // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
-    this.#batches = new Map();
+    this.#unsent = new Map();
 
-    const connectedAtUs = readiness.connecting() === undefined ? nowUs : undefined;
+    // For speed, the batches share one test of the connection and one reading of the clock.
+    const isConnected = readiness.connecting() === undefined;
     for (const batch of batches.values()) {
-      this.#send(batch, connectedAtUs, tick);
+      if (isConnected) this.#sendNow(batch, tick, nowUs);
+      else this.#sendWhenConnected(batch, tick);
     }
     releaseWrites?.();
   }
 
-  /**
-   * Calls the script, and answers or rejects all commands of the batch. Never rejects.
-   * @param connectedAtUs the present time, if the caller has just found the connection open. For speed, the batches of
-   * a tick share that test and one reading of the clock.
-   */
-  async #send(batch: ScriptBatch, connectedAtUs?: number, tick = this.#tick): Promise<void> {
-    const { commands, calls, shards, readiness } = this.#server;
-    this.#callsInFlight += 1;
+  #sendNow(batch: ScriptBatch, tick: Tick, nowUs: number): void {
+    this.#inFlight.beginCall();
+    void this.#call(batch, tick, nowUs);
+  }
 
+  /** The batch counts as in flight while it waits for the connection, but its timeout begins only after that. */
+  #sendWhenConnected(batch: ScriptBatch, tick: Tick): void {
+    const { clock } = this.#options;
+    this.#inFlight.beginCall();
+
+    const connecting = this.#server.readiness.connecting();
+    if (connecting === undefined) {
+      void this.#call(batch, tick, clock.now());
+    } else {
+      connecting.then(
+        () => this.#call(batch, tick, clock.now()),
+        (error) => this.#fail(batch, error),
+      );
+    }
+  }
+
+  /** Calls the script, answers or rejects all commands of the batch, and ends its call. Never rejects. */
+  async #call(batch: ScriptBatch, tick: Tick, askedAt: number): Promise<void> {
+    const { calls, shards } = this.#server;
     try {
-      const connecting = connectedAtUs === undefined ? readiness.connecting() : undefined;
-      if (connecting !== undefined) await connecting;
-
-      const call: ScriptCall = {
-        operation: "evalsha",
-        askedAt: connectedAtUs ?? this.#options.clock.now(),
-        timeoutMs: batch.timeoutMs,
-        tick,
-        args: [],
-        loads: 0,
-      };
-      if (!shards.isKnown) await shards.find().then(() => calls.requireTime(call));
+      if (!shards.isKnown) {
+        const timeout = { askedAt, timeoutMs: batch.timeoutMs, tick };
+        await shards.find().then(() => calls.requireTime(timeout));
+      }
 
       if (batch.groupOf === shards.groupOf) {
-        const reply = await calls.sendBatch(call, batch);
-        shards.refresh(call.askedAt);
+        const reply = await calls.sendBatch(batch, askedAt, tick);
+        shards.refresh(askedAt);
         batch.resolve(reply);
       } else {
         this.#regroup(batch);
       }
+      this.#inFlight.endCall(batch.size);
     } catch (error) {
-      batch.reject(isBug(error) ? error : storeUnavailable(error, commands.cluster));
+      this.#fail(batch, error);
     }
+  }
 
-    this.#commandsInFlight -= batch.size;
-    this.#callsInFlight -= 1;
-    while (this.isIdle && this.#idleCallbacks.length > 0) {
-      this.#idleCallbacks.pop()?.();
-    }
+  #fail(batch: ScriptBatch, error: unknown): void {
+    batch.reject(isBug(error) ? error : storeUnavailable(error, this.#server.commands.cluster));
+    this.#inFlight.endCall(batch.size);
   }
 
   /** The batch was collected before the shards were found, so it may mix servers. Sorts its commands into new ones. */
@@ -205,4 +197,14 @@ export class BatchSender {
     batch.dissolve((policy, key, pending) => this.add(policy, key, pending));
     this.flush();
   }
+}
+
+/**
+ * Returns after how many commands the next tick sends its first half, assuming that it is like the last one. After a
+ * tick with 100 commands, the first 50 leave at once, and Redis works on them while this process makes the other 50. A
+ * lone command has no others to wait for, so it leaves at once too.
+ */
+function earlySendThreshold(lastCommands: number): number {
+  const isWorthIt = lastCommands === 1 || lastCommands >= MIN_COMMANDS_TO_SPLIT;
+  return isWorthIt ? lastCommands / 2 : Number.POSITIVE_INFINITY;
 }

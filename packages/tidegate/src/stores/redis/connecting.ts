@@ -1,73 +1,101 @@
 // Runs the attempts to prepare a connection, one after the other, and bounds the time that calls wait for them.
 // readiness.ts decides when an attempt is needed, and what it does.
+//
+// The calls wait in *rounds*. A round ends with its attempt, or after the timeout of one call. Another round follows if
+// - begin() was called meanwhile, so that a new attempt is needed; or
+// - the store is starting, and its attempt is still connecting, as to a distant server.
 
 import { isBug } from "../../errors.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { storeUnavailable } from "./faults.ts";
 import { CALL_TIMEOUT_MS, CONNECTING_MS } from "./timeouts.ts";
 
-export interface Attempt {
-  /** False only for the very first attempt of a store. */
-  readonly isRepeat: boolean;
-  /** Reports that the connection works. The attempt may go on to prepare more, but being slow no longer fails it. */
-  onConnected(): void;
+const MAX_ROUNDS = CONNECTING_MS / CALL_TIMEOUT_MS;
+
+/** Calls `onConnected` once the connection works. It may go on to prepare more, but being slow no longer fails it. */
+type Prepare = (onConnected: () => void) => Promise<void>;
+
+interface ConnectingOptions {
+  /** The very first attempt of a store. */
+  readonly connect: Prepare;
+  /** Every later attempt. */
+  readonly reconnect: Prepare;
+  readonly timer: Timer;
+  /** Only for the advice in an error. */
+  readonly isCluster: boolean;
 }
 
 export class Connecting {
-  /** Settles when the attempts have ended. Undefined after that, and before the first begin(). */
+  /** Settles when the rounds have ended. Undefined after that, and before the first begin(). */
   pending: Promise<void> | undefined;
   hasBegun = false;
 
-  readonly #prepare: (attempt: Attempt) => Promise<void>;
-  readonly #timer: Timer;
-  readonly #isCluster: boolean;
-  #needsAttempt = false;
+  readonly #options: ConnectingOptions;
+  /** Whether begin() was called during the present attempt. */
+  #isOutdated = false;
 
-  constructor(prepare: (attempt: Attempt) => Promise<void>, timer: Timer, isCluster: boolean) {
-    this.#prepare = prepare;
-    this.#timer = timer;
-    this.#isCluster = isCluster;
+  constructor(options: ConnectingOptions) {
+    this.#options = options;
   }
 
   /** Begins an attempt. If one is in flight, its connection may be gone already, so another follows it. */
   begin(): void {
-    this.#needsAttempt = true;
-    if (this.pending !== undefined) return;
+    if (this.pending !== undefined) {
+      this.#isOutdated = true;
+      return;
+    }
 
-    this.pending = this.#runAttempts({ isStart: !this.hasBegun });
+    this.pending = this.#runRounds({ isStart: !this.hasBegun });
     // If no call waits for it, a failure must not become an unhandled rejection.
     this.pending.catch(() => undefined);
     this.hasBegun = true;
   }
 
-  async #runAttempts({ isStart }: { isStart: boolean }): Promise<void> {
-    let failure: unknown;
-    let waitedMs = 0;
+  async #runRounds({ isStart }: { isStart: boolean }): Promise<void> {
+    const { connect, reconnect, timer, isCluster } = this.#options;
+    let attempt = this.#beginAttempt(isStart ? connect : reconnect);
+    let rounds = 0;
 
-    while (this.#needsAttempt && waitedMs < CONNECTING_MS) {
-      this.#needsAttempt = false;
+    while (true) {
+      // This timer starts after that of the attempt's ping. So the ping fails first, and its error has the reason.
+      await waitAtMost(CALL_TIMEOUT_MS, timer, attempt.ended);
+      rounds += 1;
 
-      /** Undefined until the attempt has connected or failed. */
-      let result: { readonly error: unknown } | undefined;
-      const setResult = (error?: unknown) => {
-        result = { error };
-      };
-      const isRepeat = !isStart || waitedMs > 0;
-      const prepared = this.#prepare({ isRepeat, onConnected: setResult }).catch(setResult);
-
-      // An attempt gets the time of one call. Only at the start of the store does a slow one get more.
-      do {
-        // This timer starts after that of the attempt's ping. So the ping fails first, and its error has the reason.
-        await waitAtMost(CALL_TIMEOUT_MS, this.#timer, prepared);
-        waitedMs += CALL_TIMEOUT_MS;
-      } while (!result && isStart && !this.#needsAttempt && waitedMs < CONNECTING_MS);
-
-      failure = result ? result.error : new Error(`no connection within ${waitedMs} ms`);
+      const needsRound = this.#isOutdated || (isStart && attempt.isConnecting);
+      if (!needsRound || rounds === MAX_ROUNDS) break;
+      if (this.#isOutdated) attempt = this.#beginAttempt(reconnect);
     }
     this.pending = undefined;
 
+    const failure = attempt.isConnecting
+      ? new Error(`no connection within ${rounds * CALL_TIMEOUT_MS} ms`)
+      : attempt.error;
     if (isBug(failure)) throw failure;
     // After the start, a failure may concern only one shard. So the calls go ahead, and each finds out for itself.
-    if (failure !== undefined && isStart) throw storeUnavailable(failure, this.#isCluster);
+    if (failure !== undefined && isStart) throw storeUnavailable(failure, isCluster);
+  }
+
+  #beginAttempt(prepare: Prepare): Attempt {
+    this.#isOutdated = false;
+    return new Attempt(prepare);
+  }
+}
+
+class Attempt {
+  /** Resolves when the attempt has ended, even if it has failed. */
+  readonly ended: Promise<void>;
+  /** True until it has connected or failed. */
+  isConnecting = true;
+  /** Undefined unless it has failed. That can also happen after it has connected. */
+  error: unknown;
+
+  constructor(prepare: Prepare) {
+    const onConnected = () => {
+      this.isConnecting = false;
+    };
+    this.ended = prepare(onConnected).catch((error) => {
+      this.isConnecting = false;
+      this.error = error;
+    });
   }
 }

@@ -7,10 +7,10 @@
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pause-watch.ts";
-import { type Attempt, Connecting } from "./connecting.ts";
+import { Connecting } from "./connecting.ts";
 import { isRedirected } from "./faults.ts";
 import type { Pinger } from "./health/pinger.ts";
-import type { RedisCommands } from "./redis-commands.ts";
+import { namesClusterNodes, type RedisCommands } from "./redis-commands.ts";
 import type { ScriptCalls } from "./script-calls.ts";
 import type { Shards } from "./shards.ts";
 
@@ -21,7 +21,6 @@ interface ReadinessOptions {
   readonly calls: Pick<ScriptCalls, "isFailing">;
   readonly shards: Shards;
   readonly pinger: Pinger;
-  readonly isCluster: boolean;
   readonly timer: Timer;
   readonly watchPauses: WatchPauses | undefined;
 }
@@ -38,7 +37,12 @@ export class Readiness {
     const { commands, timer } = options;
     this.#options = options;
     this.#isServerless = commands.isServerless === true;
-    this.#attempts = new Connecting((attempt) => this.#prepare(attempt), timer, commands.cluster);
+    this.#attempts = new Connecting({
+      connect: (onConnected) => this.#connect(onConnected),
+      reconnect: (onConnected) => this.#reconnect(onConnected),
+      timer,
+      isCluster: commands.cluster,
+    });
   }
 
   /** Returns the promise that calls must wait for; undefined if they may go. The first call begins to connect. */
@@ -74,26 +78,38 @@ export class Readiness {
   }
 
   /** Waits until Redis answers, finds its shards, and connects to each of them. */
-  async #prepare({ isRepeat, onConnected }: Attempt): Promise<void> {
-    const { commands, shards, pinger, isCluster } = this.#options;
-
-    // If the nodes of a Cluster are known already, the pings to each of them below are enough.
-    const hasKnownNodes = isRepeat && isCluster && pinger.knowsServers;
-    if (!hasKnownNodes) {
-      const ping = () => pinger.ping();
-      await (commands.whenReady?.(ping) ?? ping());
-    }
+  async #connect(onConnected: () => void): Promise<void> {
+    const { shards } = this.#options;
+    await this.#waitForAnswer();
     await shards.find();
     onConnected();
 
-    const hasNewShards = !isRepeat && shards.groupOf !== undefined;
-    if (!isCluster && !hasNewShards) return;
+    const hasShards = shards.groupOf !== undefined;
+    if (hasShards) await this.#connectToShards();
+  }
 
-    const connected = this.#connectToShards();
+  /** Like #connect(), for a later attempt. It pings the shards only if the client has a connection to each. */
+  async #reconnect(onConnected: () => void): Promise<void> {
+    const { commands, shards, pinger } = this.#options;
+    const hasNodes = namesClusterNodes(commands);
+
+    // If the nodes are known already, the pings to each of them below are enough.
+    if (!hasNodes || !pinger.knowsServers) await this.#waitForAnswer();
+    await shards.find();
+    onConnected();
+    if (!hasNodes) return;
+
     // A Cluster client of the application keeps the pings in its queue even if it fails to reconnect. whenReady()
     // rejects in that case.
-    if (isRepeat) await commands.whenReady?.(() => connected);
-    await connected;
+    const pingsToAllNodes = this.#connectToShards();
+    await commands.whenReady?.(() => pingsToAllNodes);
+    await pingsToAllNodes;
+  }
+
+  #waitForAnswer(): Promise<void> {
+    const { commands, pinger } = this.#options;
+    const ping = () => pinger.ping();
+    return commands.whenReady?.(ping) ?? ping();
   }
 
   /** Each shard needs the script, and ioredis connects to a node only with the first call for it. A ping does both. */

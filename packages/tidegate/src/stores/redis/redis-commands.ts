@@ -42,6 +42,14 @@ export interface RedisCommands {
   watch?(events: ConnectionEvents): () => void;
 }
 
+/**
+ * Whether the client names the node of each slot, so that each node can have its own pings and circuit breaker. That is
+ * more than `cluster`: an adapter also sets that if its keys may be on several servers that it cannot see.
+ */
+export function namesClusterNodes(commands: RedisCommands): boolean {
+  return commands.cluster && commands.nodeOf !== undefined;
+}
+
 /** `send` reaches the node that has answered the call. `waitMs` is that of the call. */
 export type AfterRepeat = (
   send: (args: string[]) => Promise<unknown>,

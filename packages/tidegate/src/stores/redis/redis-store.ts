@@ -23,7 +23,7 @@ import { createInspector } from "./health/inspect-server.ts";
 import { Pinger } from "./health/pinger.ts";
 import { createPendingCheck } from "./protocol/command.ts";
 import { Readiness, type WatchPauses } from "./readiness.ts";
-import type { RedisCommands } from "./redis-commands.ts";
+import { namesClusterNodes, type RedisCommands } from "./redis-commands.ts";
 import type { Script } from "./script.ts";
 import { ScriptCalls } from "./script-calls.ts";
 import { type ShardOptions, Shards } from "./shards.ts";
@@ -56,6 +56,7 @@ export interface RedisStoreSettings extends BatchOptions {
  */
 export class RedisStore implements RemoteStore {
   readonly isServerless: boolean;
+  /** Whether the client names the nodes of a Cluster. Servers that it cannot see count as one. */
   readonly isCluster: boolean;
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
@@ -79,7 +80,7 @@ export class RedisStore implements RemoteStore {
     const { clock, timer, prefix, watchPauses } = settings;
     const listeners = this.#listeners;
     const { warn } = listeners;
-    const isCluster = commands.cluster && commands.nodeOf !== undefined;
+    const isCluster = namesClusterNodes(commands);
     this.isCluster = isCluster;
     this.isServerless = commands.isServerless === true;
     this.#commands = commands;
@@ -100,15 +101,7 @@ export class RedisStore implements RemoteStore {
     const calls = new ScriptCalls({ commands, script, clock, listeners, dataWatch, onFirstReply });
 
     const pinger = new Pinger({ calls, sha: script.sha, prefix, isCluster });
-    const readiness = new Readiness({
-      commands,
-      calls,
-      shards,
-      pinger,
-      isCluster,
-      timer,
-      watchPauses,
-    });
+    const readiness = new Readiness({ commands, calls, shards, pinger, timer, watchPauses });
     this.#pinger = pinger;
     this.#readiness = readiness;
     this.#sender = new BatchSender({ commands, calls, shards, readiness }, settings);

@@ -51,7 +51,8 @@ export class Shards {
   readonly #warn: (warning: Warning) => void;
   /** Undefined if no test is needed. */
   readonly #proxy: ShardOptions | undefined;
-  #testedAt: number | undefined;
+  /** The start of the present interval between two tests. Undefined before the first refresh(). */
+  #intervalBeganAt: number | undefined;
   #runningTest: Promise<unknown> | undefined;
 
   /** @param proxy left out if there can be no proxy. */
@@ -73,13 +74,16 @@ export class Shards {
 
   /** Repeats the test in the background, once a minute, until it finds shards. The first call starts that minute. */
   refresh(nowUs: number): void {
-    const testedAt = this.#testedAt;
-    if (testedAt !== undefined && Math.abs(nowUs - testedAt) < TEST_INTERVAL_US) return;
-    this.#testedAt = nowUs;
+    const proxy = this.#proxy;
+    const mayFindShards = proxy !== undefined && this.groupOf === undefined;
+    if (!mayFindShards) return;
 
-    if (testedAt === undefined || this.#proxy === undefined || this.groupOf !== undefined) return;
+    this.#intervalBeganAt ??= nowUs;
+    if (Math.abs(nowUs - this.#intervalBeganAt) < TEST_INTERVAL_US) return;
+    this.#intervalBeganAt = nowUs;
+
     // If the test fails, the last result stays.
-    this.#joinTest(this.#proxy).catch(() => undefined);
+    this.#joinTest(proxy).catch(() => undefined);
   }
 
   /** Returns the running test, or starts one. It also resolves if the test takes too long. */

@@ -1,6 +1,6 @@
 // Sends the store's commands through an application's client of ioredis.
 
-import type { Command } from "ioredis";
+import type { Cluster, Command, Redis } from "ioredis";
 import type { Warning } from "../../../ports/telemetry.ts";
 import { slotOf } from "../protocol/key.ts";
 import type { RedisCommands } from "../redis-commands.ts";
@@ -23,6 +23,9 @@ export interface IoredisLike extends ConnectionState {
   readonly slots?: readonly (readonly string[] | undefined)[];
 }
 
+/** How ioredis returns the strings of a reply; null for Buffers. */
+export type ReplyEncoding = "utf8" | null;
+
 const MISSES_FAILOVERS = {
   code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
   message:
@@ -39,7 +42,7 @@ const MAY_REPEAT = {
 
 export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
   const sending = { ...sendThrough(ioredis), holdWrites: () => corkAll(ioredis) };
-  rejectLostCalls(ioredis as never);
+  rejectLostCalls(withInternals(ioredis));
 
   if (ioredis.isCluster !== true) return { ...sending, cluster: false, ordered: true };
   const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
@@ -53,7 +56,7 @@ export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
   const { sentinels, failoverDetector } = Object(ioredis.options);
   if (sentinels && !failoverDetector) risks.push(MISSES_FAILOVERS);
 
-  const canGuardCommands = findCommandClass(ioredis) && exposesQueues(ioredis as never);
+  const canGuardCommands = findCommandClass(ioredis) && exposesQueues(withInternals(ioredis));
   if (!canGuardCommands) risks.push(MAY_REPEAT);
 
   return risks;
@@ -70,30 +73,50 @@ function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendFo
     return { send: (_key, [name, ...args]) => ioredis.call(name!.toLowerCase(), ...args) };
   }
 
-  const nodesUsePipelines = ioredis.options?.redisOptions?.enableAutoPipelining === true;
-  const createSend = (replyEncoding: "utf8" | null): RedisCommands["send"] => {
-    return (key, args, waitMs) => {
-      const command = createCommand(CommandClass, args, replyEncoding);
-      // ioredis 5 finds no key in a command in upper case, and would ask any node.
-      if (ioredis.isCluster) command.getSlot = () => slotOf(key);
-      expireInIoredis(ioredis as never, command, waitMs);
-
-      if (nodesUsePipelines) return sendWithAsking(ioredis as never, command) as Promise<unknown>;
-      return ioredis.sendCommand!(command as never) as Promise<unknown>;
-    };
+  const client = withInternals(ioredis);
+  return {
+    send: createSend(client, CommandClass, "utf8"),
+    sendForBytes: createSend(client, CommandClass, null),
   };
-  return { send: createSend("utf8"), sendForBytes: createSend(null) };
+}
+
+function createSend(
+  client: Redis | Cluster,
+  CommandClass: typeof Command,
+  replyEncoding: ReplyEncoding,
+): RedisCommands["send"] {
+  const nodesUsePipelines =
+    (client as Cluster).options?.redisOptions?.enableAutoPipelining === true;
+
+  return (key, args, waitMs) => {
+    const command = createCommand(CommandClass, args, replyEncoding);
+    // ioredis 5 finds no key in a command in upper case, and would ask any node.
+    if (client.isCluster) command.getSlot = () => slotOf(key);
+    expireInIoredis(client, command, waitMs);
+
+    const reply = nodesUsePipelines
+      ? sendWithAsking(client as Cluster, command)
+      : client.sendCommand(command);
+    return reply as Promise<unknown>;
+  };
+}
+
+/**
+ * IoredisLike is a public type, so it cannot import the types of ioredis, which is optional. This returns the client
+ * with those types. A wrapper may lack any of their members; findIoredisRisks() warns of that.
+ */
+function withInternals(ioredis: IoredisLike): Redis | Cluster {
+  return ioredis as unknown as Redis | Cluster;
 }
 
 /**
  * Creates a command of ioredis. For speed, EVALSHA gets its name in lower case, and the arguments bypass the
  * constructor, which would flatten them. That saves an eighth of Node's time for a lone check.
- * @param replyEncoding null for Buffers.
  */
 export function createCommand<Call extends Command>(
   CommandClass: new (...args: ConstructorParameters<typeof Command>) => Call,
   args: string[],
-  replyEncoding: "utf8" | null,
+  replyEncoding: ReplyEncoding,
 ): Call {
   const name = args[0] === "EVALSHA" ? "evalsha" : args[0]!;
   const command = new CommandClass(name, undefined, { replyEncoding });
@@ -105,8 +128,9 @@ export function createCommand<Call extends Command>(
 export function findCommandClass(ioredis: Partial<IoredisLike>): typeof Command | undefined {
   if (ioredis.sendCommand === undefined) return undefined;
 
-  // We cannot import the class, because the application has its own version of ioredis. So we let the client create a
-  // PING for a stand-in, which returns the class of that command instead of sending it.
+  // We cannot import the class, because the application has its own version of ioredis. But each command method of a
+  // client ends with `return this.sendCommand(new Command(...))`. So we call the method for PING with a `this` whose
+  // sendCommand() sends nothing, and returns the class of the command.
   const receiver = { options: {}, sendCommand: (command: Command) => command.constructor };
   const ping = ioredis.createBuiltinCommand?.("ping");
   return ping?.string?.call(receiver) as typeof Command | undefined;

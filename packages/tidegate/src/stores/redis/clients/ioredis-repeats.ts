@@ -4,7 +4,15 @@ import type { Cluster, Command, Redis } from "ioredis";
 import { SCRIPT } from "../script.ts";
 
 /** A single client or a Cluster. Any member may be missing, because the application may pass a wrapper. */
-type AnyClient = Partial<Redis> & Pick<Partial<Cluster>, "nodes">;
+interface AnyClient {
+  readonly isCluster?: boolean;
+  readonly status?: string;
+  readonly stream?: Redis["stream"];
+  /** The commands that were written and have no answer yet, in their order. */
+  readonly commandQueue?: Redis["commandQueue"];
+  nodes?(role: "all"): AnyClient[];
+  on?(event: string, listener: (node: AnyClient) => void): unknown;
+}
 
 /**
  * Rejects the store's calls that have no answer when a connection closes. ioredis would send them again, although Redis
@@ -24,7 +32,7 @@ export function rejectLostCalls(client: AnyClient): void {
 }
 
 /** Takes the store's commands out of the queue. It rotates the queue once, so the application's keep their order. */
-function rejectUnanswered({ commandQueue }: Partial<Redis>): void {
+function rejectUnanswered({ commandQueue }: AnyClient): void {
   if (!commandQueue) return;
 
   for (let left = commandQueue.length; left > 0; left -= 1) {
@@ -52,7 +60,10 @@ export function exposesQueues(client: AnyClient): boolean {
 /**
  * Sends a command through a Cluster whose nodes use automatic pipelines. While a slot moves, Redis redirects a call
  * with ASK, and the new node accepts it only after an ASKING. That of ioredis waits in a pipeline and comes too late,
- * so this function sends one first.
+ * so this function sends one first:
+ * 1. The old node answers "ASK 3999 10.0.0.2:6379", and ioredis passes that error to `command.reject`.
+ * 2. Our replacement of `reject` writes ASKING to 10.0.0.2:6379 at once.
+ * 3. It calls the original `reject`, which sends the command to the same node.
  */
 export function sendWithAsking(cluster: Cluster, command: Command): unknown {
   const reply = cluster.sendCommand(command);
