@@ -1,13 +1,16 @@
 // The clock of this machine. It tells time that passes from changes of the wall clock, so that a changed wall clock
 // neither fills nor empties a bucket. It reads the monotonic clock, and adds an offset:
 //
-//   now()      monotonic + wallOffsetMs     follows the wall clock
-//   steady()   monotonic + steadyOffsetMs   only passes, also while the machine sleeps
+//   now()      monotonic + offsets.wallMs     follows the wall clock
+//   steady()   monotonic + offsets.steadyMs   only passes, also while the machine sleeps
 //   steppedUs  how far now() has moved against steady() since the start
 
 import { nodeModule } from "../platform/node-module.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
+import { FakeTimers } from "./fake-timers.ts";
 
+/** The monotonic time of a clock under fake timers. It stands still, so that only `Date` moves the clock. */
+const FROZEN_MS = 0;
 /** The offsets are compared with the wall clock this often. */
 const SYNC_INTERVAL_MS = 1_000;
 /** Smaller differences between two clocks are drift, and are ignored. */
@@ -23,63 +26,37 @@ export function createSystemClock(): SteadyClock {
   // The global is a getter. Reading it on every call would take a tenth of the time of a check in memory.
   const { performance } = nodeModule("perf_hooks") ?? globalThis;
 
-  const wallOffsetAtStartMs = Date.now() - performance.now();
-  /** The machine's uptime minus steady(). If the uptime runs ahead of that, the machine has slept. */
-  let uptimeOffsetMs = uptimeMs() - performance.now();
-  let wallOffsetMs = wallOffsetAtStartMs;
-  let steadyOffsetMs = 0;
+  const offsets = new Offsets(performance);
+  const fakeTimers = new FakeTimers();
   let nextSyncMs = performance.now() + SYNC_INTERVAL_MS;
-  /** The global `Date` at the last reading. Fake timers replace it, and later restore it. */
-  let knownDate = Date;
-  let isFake = hasFakeTimers();
 
-  /** Updates both offsets if that is due, and returns the monotonic time to add them to. */
+  /** Updates the offsets if that is due, and returns the monotonic time to add them to. */
   function read(): number {
-    const isOnlyWrapped = Date !== knownDate && !isFake && !hasFakeTimers();
-    if (isOnlyWrapped) knownDate = Date;
-    if (isFake || Date !== knownDate) return followDate();
+    const wasFake = fakeTimers.wereOn;
+    const isFake = fakeTimers.detect();
+    if (isFake) return readUnderFakeTimers(wasFake ? FROZEN_MS : performance.now());
+    if (wasFake) return readAfterFakeTimers();
 
     const monotonicMs = performance.now();
-    if (monotonicMs > nextSyncMs) syncWithWallClock(monotonicMs);
+    if (monotonicMs > nextSyncMs) {
+      nextSyncMs = monotonicMs + SYNC_INTERVAL_MS;
+      offsets.syncWithWallClock(monotonicMs);
+      clock.steppedUs = offsets.steppedUs;
+    }
     return monotonicMs;
   }
 
-  function syncWithWallClock(monotonicMs: number): void {
-    nextSyncMs = monotonicMs + SYNC_INTERVAL_MS;
-    const trueOffsetMs = Date.now() - monotonicMs;
-    const jumpMs = trueOffsetMs - wallOffsetMs;
-    if (Math.abs(jumpMs) <= MAX_DRIFT_MS) return;
-
-    // Either the wall clock was set, or the machine has slept. Sleep stops the monotonic clock, but not the uptime.
-    const sleptMs = uptimeMs() - monotonicMs - uptimeOffsetMs - steadyOffsetMs;
-    if (sleptMs > MIN_SLEEP_MS) steadyOffsetMs += Math.min(sleptMs, Math.max(jumpMs, 0));
-
-    wallOffsetMs = trueOffsetMs;
-    clock.steppedUs = Math.round((wallOffsetMs - wallOffsetAtStartMs - steadyOffsetMs) * 1_000);
+  function readUnderFakeTimers(oldMonotonicMs: number): number {
+    offsets.jumpToDate(oldMonotonicMs, FROZEN_MS);
+    clock.steppedUs = offsets.steppedUs;
+    return FROZEN_MS;
   }
 
-  /**
-   * Like read(), under fake timers and at the first reading after them. Under fake timers, the monotonic time counts as
-   * 0, so that the offsets hold the whole time.
-   */
-  function followDate(): number {
-    // Advance the steady time as far as Date is ahead of this clock. Whole milliseconds keep the sums exact.
-    const oldMonotonicMs = isFake ? 0 : performance.now();
-    const wallMs = Date.now();
-    const aheadMs = Math.max(wallMs - wallOffsetMs - oldMonotonicMs, 0);
-    const steadyMs = Math.ceil(steadyOffsetMs + oldMonotonicMs + aheadMs);
-
-    if (Date !== knownDate) isFake = hasFakeTimers();
-    knownDate = Date;
-
-    // Set the offsets so that they give these two times, on the monotonic time that applies from now on.
-    const monotonicMs = isFake ? 0 : Math.floor(performance.now());
-    wallOffsetMs = wallMs - monotonicMs;
-    steadyOffsetMs = steadyMs - monotonicMs;
-    if (!isFake) uptimeOffsetMs = uptimeMs() - steadyMs;
-
-    const steppedUs = Math.round((wallMs - wallOffsetAtStartMs - steadyMs) * 1_000);
-    if (Math.abs(steppedUs - clock.steppedUs) > 1_000 * MAX_DRIFT_MS) clock.steppedUs = steppedUs;
+  function readAfterFakeTimers(): number {
+    const monotonicMs = Math.floor(performance.now());
+    offsets.jumpToDate(FROZEN_MS, monotonicMs);
+    offsets.realignUptime(monotonicMs);
+    clock.steppedUs = offsets.steppedUs;
     return monotonicMs;
   }
 
@@ -88,22 +65,72 @@ export function createSystemClock(): SteadyClock {
     now() {
       // read() comes first, because it may change the offset.
       const monotonicMs = read();
-      return Math.floor((wallOffsetMs + monotonicMs) * 1_000);
+      return Math.floor((offsets.wallMs + monotonicMs) * 1_000);
     },
     steady() {
       const monotonicMs = read();
-      return Math.floor((steadyOffsetMs + monotonicMs) * 1_000);
+      return Math.floor((offsets.steadyMs + monotonicMs) * 1_000);
     },
   };
   return clock;
 }
 
-/**
- * Fake timers mark their `Date`: Jest, Vitest and Sinon with `clock`, node:test with `isMock`. MockDate has a subclass.
- * Next.js only wraps the constructor.
- */
-function hasFakeTimers(): boolean {
-  return "clock" in Date || "isMock" in Date || "now" in Object.getPrototypeOf(Date);
+/** The differences between the monotonic clock and the two times of a system clock. */
+class Offsets {
+  wallMs: number;
+  steadyMs = 0;
+  steppedUs = 0;
+
+  readonly #wallAtStartMs: number;
+  /** The machine's uptime minus the steady time. If the uptime runs ahead of that, the machine has slept. */
+  #uptimeAheadMs: number;
+
+  constructor(monotonic: { now(): number }) {
+    this.#wallAtStartMs = Date.now() - monotonic.now();
+    this.#uptimeAheadMs = uptimeMs() - monotonic.now();
+    this.wallMs = this.#wallAtStartMs;
+  }
+
+  /**
+   * If the wall clock has jumped, it was set, or the machine has slept. Sleep stops the monotonic clock, but not the
+   * uptime. So if the wall clock is 60 s ahead and the uptime 45 s, the machine slept 45 s, and 15 s are a step.
+   */
+  syncWithWallClock(monotonicMs: number): void {
+    const trueWallMs = Date.now() - monotonicMs;
+    const jumpMs = trueWallMs - this.wallMs;
+    if (Math.abs(jumpMs) <= MAX_DRIFT_MS) return;
+
+    const sleptMs = uptimeMs() - monotonicMs - this.#uptimeAheadMs - this.steadyMs;
+    if (sleptMs > MIN_SLEEP_MS) this.steadyMs += Math.min(sleptMs, Math.max(jumpMs, 0));
+
+    this.wallMs = trueWallMs;
+    this.steppedUs = this.#measureStepsUs();
+  }
+
+  /**
+   * For fake timers: sets the clock to `Date`, and counts a jump forward as time that has passed. The monotonic time
+   * may change its base at this moment, from `oldMonotonicMs` to `newMonotonicMs`.
+   */
+  jumpToDate(oldMonotonicMs: number, newMonotonicMs: number): void {
+    const dateMs = Date.now();
+    const passedMs = Math.max(dateMs - this.wallMs - oldMonotonicMs, 0);
+    // Whole milliseconds keep the sums exact.
+    const steadyTimeMs = Math.ceil(this.steadyMs + oldMonotonicMs + passedMs);
+    this.wallMs = dateMs - newMonotonicMs;
+    this.steadyMs = steadyTimeMs - newMonotonicMs;
+
+    const steppedUs = this.#measureStepsUs();
+    if (Math.abs(steppedUs - this.steppedUs) > 1_000 * MAX_DRIFT_MS) this.steppedUs = steppedUs;
+  }
+
+  /** Fake timers move the steady time, but not the uptime. Their difference must not be taken for sleep afterwards. */
+  realignUptime(monotonicMs: number): void {
+    this.#uptimeAheadMs = uptimeMs() - (this.steadyMs + monotonicMs);
+  }
+
+  #measureStepsUs(): number {
+    return Math.round((this.wallMs - this.#wallAtStartMs - this.steadyMs) * 1_000);
+  }
 }
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */
