@@ -135,7 +135,13 @@ export class KeyUnavailableError extends TidegateError {
   }
 }
 
-/** Creates the error of a store. `reason` is the message without the name of the store, for reasonOf(). */
+/** An error with the code STORE_UNAVAILABLE. */
+interface StoreError extends TidegateError {
+  /** The message without the name of the store. It is not enumerable, so that logs do not show the same text twice. */
+  readonly reason?: string;
+}
+
+/** Creates the error of a store. */
 export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
   const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
   return Object.defineProperty(error, "reason", { value: reason });
@@ -143,7 +149,7 @@ export function unavailable(message: string, reason: string, cause?: unknown): T
 
 /** Returns why a store has failed, for a sentence that already names the store. */
 export function reasonOf(error: unknown): string {
-  const reason = isUnavailable(error) ? (error as { reason?: string }).reason : undefined;
+  const reason = isUnavailable(error) ? (error as StoreError).reason : undefined;
   return reason || messageOf(error);
 }
 

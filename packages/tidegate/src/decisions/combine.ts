@@ -3,8 +3,20 @@
 
 import { type Decision, isCounted, type Source } from "./decision.ts";
 
+/** Undefined for a part that was not decided, because another one was denied. */
+type PartDecisions = readonly (Decision | undefined)[];
+
 /** Orders allowed parts: the one with the lowest rank is the most restrictive. */
 type Rank = (decision: Decision, index: number) => number;
+
+/** Whether a later part replaces the picked one, if both are equally restrictive. */
+type WinsTie = (later: Decision, picked: Decision) => boolean;
+
+const keepsFirst: WinsTie = () => false;
+const hasSmallerLimit: WinsTie = (later, picked) => later.limit < picked.limit;
+
+/** Above any number of remaining units, so that a part with such a number is picked first. */
+const RANK_OF_UNUSED_ZERO_LIMIT = Number.MAX_SAFE_INTEGER;
 
 /** The sources of decisions that were made while the store was down, from the most to the least permissive. */
 const DEGRADED_SOURCES: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
@@ -17,61 +29,79 @@ export function combineDecisions(
   decisions: readonly Decision[],
   rank: Rank = ({ remaining }) => remaining,
 ): Decision {
-  return withDegraded(pickMostRestrictive(decisions, rank), decisions);
+  return withDegraded(pickMostRestrictive(decisions, rank, keepsFirst), decisions);
 }
 
 /** Like combineDecisions(), but some parts may have no decision, or may have been denied because of overload. */
-export function combineListParts(
-  decisions: readonly (Decision | undefined)[],
-  rank: Rank,
-): Decision {
+export function combineListParts(decisions: PartDecisions, rank: Rank): Decision {
   const known = decisions.filter((decision) => decision !== undefined);
-  const isOverloaded = known.some(({ source }) => source === "overload");
-  if (!isOverloaded) return withDegraded(pickMostRestrictive(decisions, rank), known);
 
-  // Among equal denials, the first one wins. Let that be the part with the smallest limit, which is more likely the
-  // caller's own than one that everybody shares.
-  known.sort((a, b) => a.limit - b.limit);
-  return combineDecisions(known, (decision) => rank(decision, decisions.indexOf(decision)));
+  // Overload denies all parts alike. The smallest limit is then reported, because it is more likely the caller's own
+  // than one that everybody shares.
+  const isOverloaded = known.some(({ source }) => source === "overload");
+  const winsTie = isOverloaded ? hasSmallerLimit : keepsFirst;
+  return withDegraded(pickMostRestrictive(decisions, rank, winsTie), known);
 }
 
-/**
- * Returns the denial with the longest wait. If all parts were allowed, returns the one with the lowest rank, with the
- * flags and the longest delay of all. For speed, one loop finds all of that.
- */
-function pickMostRestrictive(decisions: readonly (Decision | undefined)[], rank: Rank): Decision {
+/** Lists of checks pass here, so for speed the steps below are plain loops. */
+function pickMostRestrictive(decisions: PartDecisions, rank: Rank, winsTie: WinsTie): Decision {
+  if (decisions.length === 1) return decisions[0]!;
+
+  const denial = findLongestDenial(decisions, winsTie);
+  return denial ?? withFlagsOfAll(findLowestRank(decisions, rank, winsTie), decisions);
+}
+
+function findLongestDenial(decisions: PartDecisions, winsTie: WinsTie): Decision | undefined {
+  let picked: Decision | undefined;
+  for (const decision of decisions) {
+    if (decision === undefined || decision.allowed) continue;
+
+    const isLonger =
+      picked === undefined ||
+      waitOf(decision) > waitOf(picked) ||
+      (waitOf(decision) === waitOf(picked) && winsTie(decision, picked));
+    if (isLonger) picked = decision;
+  }
+  return picked;
+}
+
+function findLowestRank(decisions: PartDecisions, rank: Rank, winsTie: WinsTie): Decision {
   let picked = decisions.find(Boolean)!;
-  if (decisions.length === 1) return picked;
-
-  let pickedRank = Number.POSITIVE_INFINITY;
-  let delayMs = 0;
-  let soft = false;
-  let nearLimit = false;
-  let shadow = false;
-
+  let lowest = Number.POSITIVE_INFINITY;
   for (let index = 0; index < decisions.length; index += 1) {
     const decision = decisions[index];
     if (decision === undefined) continue;
 
-    // A limit of 0 allows only a request that needs none of its units. It must not be picked then, because clients
-    // would pause for its "0 left".
-    const isUnneeded = decision.limit === 0 && !decision.soft && !decision.shadow;
-    const partRank = Math.max(rank(decision, index), isUnneeded ? Number.MAX_SAFE_INTEGER : 0);
-
-    const isMoreRestrictive = decision.allowed
-      ? picked.allowed && partRank < pickedRank
-      : picked.allowed || waitOf(decision) > waitOf(picked);
-    if (isMoreRestrictive) {
+    const leastRank = isUnusedZeroLimit(decision) ? RANK_OF_UNUSED_ZERO_LIMIT : 0;
+    const partRank = Math.max(rank(decision, index), leastRank);
+    if (partRank < lowest || (partRank === lowest && winsTie(decision, picked))) {
       picked = decision;
-      pickedRank = partRank;
+      lowest = partRank;
     }
-
-    delayMs = Math.max(delayMs, decision.delayMs);
-    soft ||= decision.soft;
-    nearLimit ||= decision.nearLimit && !isUnneeded;
-    shadow ||= decision.shadow;
   }
-  return picked.allowed ? { ...picked, delayMs, soft, nearLimit, shadow } : picked;
+  return picked;
+}
+
+/** Returns an allowed decision with the longest delay of all parts, and with each flag that any of them has. */
+function withFlagsOfAll(picked: Decision, decisions: PartDecisions): Decision {
+  const merged = { ...picked, delayMs: 0, soft: false, nearLimit: false, shadow: false };
+  for (const decision of decisions) {
+    if (decision === undefined) continue;
+
+    merged.delayMs = Math.max(merged.delayMs, decision.delayMs);
+    merged.soft ||= decision.soft;
+    merged.nearLimit ||= decision.nearLimit && !isUnusedZeroLimit(decision);
+    merged.shadow ||= decision.shadow;
+  }
+  return merged;
+}
+
+/**
+ * Whether an allowed part has a hard limit of 0, and so has needed none of its units: say, a text request in a plan
+ * with 0 images. Its numbers should not be reported, because clients would pause for its "0 left".
+ */
+function isUnusedZeroLimit({ limit, soft, shadow }: Decision): boolean {
+  return limit === 0 && !soft && !shadow;
 }
 
 function waitOf({ retryAfterMs }: Decision): number {

@@ -24,7 +24,7 @@ export interface Verdict {
   readonly blockedUs?: number | undefined;
   /** Whether the state includes the cost. Default: false, as for a peek. */
   readonly taken?: boolean;
-  /** By limit, the wait before anything was taken. Optional if all limits are plain. */
+  /** The wait of each limit before anything was taken. Without it, no soft limit counts as exceeded. */
   readonly limitWaitsUs?: ArrayLike<number> | undefined;
   readonly source: Source;
 }
@@ -38,9 +38,11 @@ export function createDecision(
 ): Decision {
   const { limits, nearRemaining } = policy;
   const { cost, waitUs, taken, limitWaitsUs, blockedUs = 0, source } = verdict;
+  // A request that does not fit is still allowed in shadow mode.
   const fits = waitUs === 0;
+  const allowed = fits || policy.shadow;
 
-  // Find the limit with the fewest units left.
+  // Find the limit with the fewest units left. For speed, the same loop tests whether any limit is nearly used up.
   let binding = 0;
   let remaining = Number.POSITIVE_INFINITY;
   let nearLimit = blockedUs > 0;
@@ -53,8 +55,10 @@ export function createDecision(
     }
   }
 
-  // A denial describes its cause instead, which may be another limit, or the block.
-  if (waitUs > 0 && (limits.length > 1 || blockedUs > 0)) {
+  // A denial describes its cause instead. Say 2 units are left this second and 3 today: a cost of 5 must wait longest
+  // for the daily limit, although the other one has fewer units left.
+  const mayHaveOtherCause = limits.length > 1 || blockedUs > 0;
+  if (waitUs > 0 && mayHaveOtherCause) {
     const denying = findDenyingLimit(policy, state, verdict);
     if (denying === undefined && blockedUs > 0) return describeBlock(policy, key, verdict);
     binding = denying ?? 0;
@@ -63,7 +67,6 @@ export function createDecision(
 
   const limit = limits[binding]!;
   const limitState = stateOfLimit(limits, state, binding);
-  const allowed = fits || policy.shadow;
   const isDelayed = policy.delays && fits && !policy.shadow;
   const decision = {
     allowed,

@@ -11,6 +11,8 @@ const LOWER_A = 97;
 const LOWER_F = 102;
 /** Setting this bit turns an ASCII letter into lower case. */
 const LOWER_CASE_BIT = 32;
+/** The position of "::" in an address that has none. */
+const NO_GAP = -1;
 
 export function isIpv4(address: IpAddress): boolean {
   return address.length === 2;
@@ -24,13 +26,14 @@ export function isIpv4(address: IpAddress): boolean {
 export function parseAddress(text: string): IpAddress | undefined {
   const groups = [0, 0, 0, 0, 0, 0, 0, 0];
   let count = 0;
-  /** The number of groups before "::", which stands for groups of zeros; -1 if there was none yet. */
-  let gap = -1;
+  /** The number of groups before "::", which stands for groups of zeros. */
+  let gap = NO_GAP;
   let at = 0;
 
   do {
     // Read the separator. The first group needs none.
-    if (gap === -1 && text.charCodeAt(at) === COLON && text.charCodeAt(at + 1) === COLON) {
+    const isDoubleColon = text.charCodeAt(at) === COLON && text.charCodeAt(at + 1) === COLON;
+    if (isDoubleColon && gap === NO_GAP) {
       gap = count;
       at += 2;
       if (at === text.length) break;
@@ -63,10 +66,12 @@ export function parseAddress(text: string): IpAddress | undefined {
     count += 1;
   } while (at < text.length);
 
-  if (gap === -1) return count === 8 ? groups : undefined;
-  if (count >= 8) return undefined;
+  if (gap === NO_GAP) return count === 8 ? groups : undefined;
+  return count < 8 ? fillGap(groups, gap, count) : undefined;
+}
 
-  // Move the groups after "::" to the end, and put zeros in their place.
+/** Moves the groups after "::" to the end, and puts zeros in their place: "1:2::3" becomes 1, 2, 0, 0, 0, 0, 0, 3. */
+function fillGap(groups: number[], gap: number, count: number): IpAddress {
   const gapEnd = gap + 8 - count;
   return groups.copyWithin(gapEnd, gap, count).fill(0, gap, gapEnd);
 }
@@ -149,7 +154,13 @@ export function unwrapIpv4(address: IpAddress): IpAddress {
 
 /**
  * 64:ff9b:1::/48 (RFC 8215) is for translators with a prefix of their own: 48, 56, 64 or 96 bits, and then the IPv4
- * address around an empty byte (RFC 6052). The zeros after it show the length.
+ * address around an empty byte (RFC 6052). The zeros after it show the length. For 192.0.2.33, which is c0 00 02 21:
+ *
+ *   length  d     e     f     g     h
+ *   48      c000  0002  2100  0000  0000
+ *   56      ..c0  0000  0221  0000  0000
+ *   64      ....  00c0  0002  2100  0000
+ *   96      ....  00..  ....  c000  0221
  */
 function unwrapLocalNat64([, , , d, e, f, g, h]: Ipv6): IpAddress {
   const is48 = (lowByte(f) | g | h) === 0;

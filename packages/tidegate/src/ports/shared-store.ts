@@ -25,7 +25,10 @@ export interface StoreConnection {
   readonly isServerless: boolean;
   /** Whether a limiter without calls stops its background calls, so that a database which scales to zero can sleep. */
   readonly restsWhenIdle: boolean;
-  /** A counter that rises whenever the store makes a call wait for a lock or a batch. That shows it is still alive. */
+  /**
+   * A counter that rises whenever the store makes a call wait for a lock or a batch. That shows it is still alive, so a
+   * slow call is no sign of an outage. It stays 0 in Redis, which has no locks.
+   */
   readonly busyAnswers: number;
   /** Whether the store answers, but nodes take turns on its locks. A wait for a lock must not count as an outage. */
   readonly isContended?: boolean | undefined;
@@ -82,7 +85,10 @@ export interface SharedStore {
 export interface StoreLink {
   readonly prefix: string;
   readonly hasHashTag: boolean;
-  /** Returns RedisCommands: a new connection for a `url`, or else the application's client. */
+  /**
+   * Returns a new connection for a `url`, or else the application's client. The result is a RedisCommands, a type that
+   * this layer cannot import from the stores above it.
+   */
   connect(): unknown;
   /** Reports the store's own events, such as lost data, until the returned function is called. */
   listen(telemetry: InternalTelemetry): () => Promise<void>;
