@@ -62,14 +62,14 @@ export class Endpoint {
   /** Counts a batch that was answered in time. */
   succeeded(generation: number): void {
     this.isNew = false;
-    this.circuit.succeeded(generation);
+    this.circuit.countSuccess(generation);
   }
 
   /** Counts a batch that failed. If it is the first, the endpoint is probably wrong: the circuit opens at once. */
   failed(generation: number, reason: string): void {
-    this.circuit.report(new Error(reason));
-    if (this.isNew) this.circuit.unreachable(reason);
-    else this.circuit.failed(generation, reason);
+    this.circuit.diagnosis.recordError(new Error(reason));
+    if (this.isNew) this.circuit.trip(reason);
+    else this.circuit.countFailure(generation, reason);
     this.isNew = false;
   }
 

@@ -7,7 +7,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 import { CallQueue, type CallQueueOptions, type QueuedKind } from "../queue/call-queue.ts";
-import type { ResultCounter, Timing } from "../queue/tick-context.ts";
+import type { Breaker, Timing } from "../queue/tick-context.ts";
 import { Timeout } from "../queue/timeout.ts";
 
 export interface ChannelOptions
@@ -19,7 +19,7 @@ export interface ChannelOptions
   readonly shortestTimeoutMs?: () => number;
 }
 
-interface ChannelCircuit extends Required<ResultCounter> {
+interface ChannelCircuit extends Breaker {
   readonly timeoutMs: number;
   /** Whether the circuit is open for background calls too. */
   readonly isUnreachable: boolean;
@@ -68,15 +68,18 @@ export class Channel {
     return this.#queue.add(this.#backgroundTimeout, kind, request, weight);
   }
 
-  /** Separates the next call from all earlier ones, so that they share neither a timer nor a queue. */
+  /** Separates the next request from all earlier ones, so that they share neither a timer nor a queue. */
   separate(): void {
-    this.#queue = this.#createQueue();
-    this.#timeout = this.#createTimeout();
+    this.replaceQueue(this.#createQueue());
   }
 
-  /** For an owner that sends its calls through a queue of its own. The circuit resumes that queue when it closes. */
+  /**
+   * Sends later calls through another queue, which the circuit then resumes when it closes. The timeout of requests is
+   * renewed, since it reads the queue's load. A background timeout stays with the load that it was created for.
+   */
   replaceQueue(queue: CallQueue): void {
     this.#queue = queue;
+    this.#timeout = this.#createTimeout();
   }
 
   #createQueue(): CallQueue {
@@ -90,8 +93,8 @@ export class Channel {
   }
 
   #createBackgroundTimeout(): Timeout {
-    const counter = createBackgroundCounter(this.#circuit, this.#options.clock);
-    return new Timeout(MAX_TIMEOUT_MS, { ...this.#options, load: this.#queue }, counter);
+    const breaker = createBackgroundBreaker(this.#circuit, this.#options.clock);
+    return new Timeout(MAX_TIMEOUT_MS, { ...this.#options, load: this.#queue }, breaker);
   }
 }
 
@@ -99,7 +102,8 @@ export class Channel {
  * Passes the results of background calls on to a circuit. The circuit protects requests, so an answer counts as a
  * success only if it would have been in time for a request.
  */
-function createBackgroundCounter(circuit: ChannelCircuit, clock: Clock): ResultCounter {
+function createBackgroundBreaker(circuit: ChannelCircuit, clock: Clock): Breaker {
+  const { diagnosis } = circuit;
   return {
     get generation() {
       return circuit.generation;
@@ -107,14 +111,18 @@ function createBackgroundCounter(circuit: ChannelCircuit, clock: Clock): ResultC
     get isOpen() {
       return circuit.isUnreachable;
     },
-    succeeded(generation, startedAt) {
-      const isLateForRequests = clock.now() - startedAt > 1_000 * circuit.timeoutMs;
-      if (isLateForRequests) circuit.answeredLate(startedAt);
-      else circuit.succeeded(generation, startedAt);
+    diagnosis: {
+      recordError: (error) => diagnosis.recordError(error),
+      recordLateError: (error) => diagnosis.recordLateError(error),
+      // This answer has missed even the longest timeout, so it does not show that a longer one would help.
+      recordLateAnswer() {},
     },
-    failed: (generation, reason) => circuit.failed(generation, reason),
-    report: (error) => circuit.report(error),
-    reportLateError: (error) => circuit.reportLateError(error),
-    unreachable: (reason) => circuit.unreachable(reason),
+    countSuccess(generation, sentAt) {
+      const isLateForRequests = clock.now() - sentAt > 1_000 * circuit.timeoutMs;
+      if (isLateForRequests) diagnosis.recordLateAnswer(sentAt);
+      else circuit.countSuccess(generation, sentAt);
+    },
+    countFailure: (generation, reason) => circuit.countFailure(generation, reason),
+    trip: (reason) => circuit.trip(reason),
   };
 }

@@ -7,23 +7,16 @@
 // A serverless process may be frozen between requests, so it cannot probe on a timer. Its circuit goes on to "trial"
 // instead: real calls are sent again, and the first result closes or reopens it.
 
-import { reasonOf, type TidegateError, unavailable } from "../../../errors.ts";
-import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
+import { type TidegateError, unavailable } from "../../../errors.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { CircuitState, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { CallQueue } from "../queue/call-queue.ts";
-import type { ResultCounter } from "../queue/tick-context.ts";
-import { NoAnswerError } from "../queue/timeout.ts";
+import type { Breaker } from "../queue/tick-context.ts";
 import { Channel, type ChannelOptions } from "./channel.ts";
+import { Diagnosis, type Explanation } from "./diagnosis.ts";
 import { FailureRate } from "./failure-rate.ts";
-import { FailureReport } from "./failure-report.ts";
 import { ProbeSchedule } from "./probe-schedule.ts";
 import { Prober } from "./prober.ts";
-import { SlowStoreWarning } from "./slow-store-warning.ts";
-import { Slowness } from "./slowness.ts";
-
-/** If this share of the calls fails, late answers are worth a warning even though the circuit stays closed. */
-const WARNING_SHARE = 0.1;
 
 export interface CircuitOptions extends ChannelOptions {
   readonly telemetry: InternalTelemetry | undefined;
@@ -31,40 +24,36 @@ export interface CircuitOptions extends ChannelOptions {
 }
 
 /** The circuit to one server, for the calls with one timeout. */
-export class Circuit implements ResultCounter {
+export class Circuit implements Breaker {
   /** The server's address in a Cluster; "" if the store has only one server. */
   readonly server: string;
   readonly timeoutMs: number;
   /** Sends calls to the server, and reports their results to this circuit. */
   readonly channel: Channel;
+  /** Explains the failures, and warns about them. */
+  readonly diagnosis: Diagnosis;
 
   readonly #options: CircuitOptions;
   readonly #failureRate = new FailureRate();
-  readonly #failureReport: FailureReport;
-  readonly #slowness: Slowness;
-  readonly #slowWarning: SlowStoreWarning;
   readonly #schedule: ProbeSchedule;
   readonly #prober: Prober;
 
   #state: CircuitState | "trial" = "closed";
   #generation = 0;
-  #reason = "";
 
   /** @param queue the server's queue, if another circuit has already created it. */
   constructor(server: string, timeoutMs: number, options: CircuitOptions, queue?: CallQueue) {
     this.server = server;
     this.timeoutMs = timeoutMs;
     this.#options = options;
-    this.#failureReport = new FailureReport(server, options);
-    this.#slowness = new Slowness(timeoutMs, options.clock);
-    this.#slowWarning = new SlowStoreWarning(timeoutMs, options);
+    this.diagnosis = new Diagnosis(this, this.#failureRate, options);
     this.#schedule = new ProbeSchedule(timeoutMs, options);
     this.#prober = new Prober({ server, timeoutMs }, options, {
       probeStarted: () => this.#changeState("half-open"),
       probeSucceeded: () => this.#close(),
-      probeFailed: (reason) => this.#open(reason ?? this.#reason),
-      pingAnswered: (startedAt) => this.#recordPingAnswer(startedAt),
-      pingFailed: (reason) => this.#recordPingError(reason),
+      probeFailed: (reason) => this.#open(reason ?? this.reason),
+      pingAnswered: (sentAt) => this.diagnosis.recordPingAnswer(sentAt),
+      pingFailed: (reason) => this.diagnosis.recordPingError(reason),
     });
     this.channel = new Channel(this, options, queue);
   }
@@ -81,7 +70,7 @@ export class Circuit implements ResultCounter {
 
   /** Describes the latest failure of a call or probe that has opened the circuit. */
   get reason(): string {
-    return this.#reason;
+    return this.diagnosis.reason;
   }
 
   /** Whether requests must not be sent to the server. That includes the time of a probe. */
@@ -91,12 +80,12 @@ export class Circuit implements ResultCounter {
 
   /** Whether the circuit is open although the server answers. Background calls, with their longer timeout, go on. */
   get isOnlySlow(): boolean {
-    return this.isOpen && this.#slowness.roundTripMs !== undefined;
+    return this.isOpen && this.diagnosis.isSlow;
   }
 
   /** Whether the circuit is open for background calls too. */
   get isUnreachable(): boolean {
-    return this.isOpen && this.#slowness.roundTripMs === undefined;
+    return this.isOpen && !this.diagnosis.isSlow;
   }
 
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
@@ -109,7 +98,7 @@ export class Circuit implements ResultCounter {
     const where = this.server === "" ? "the store" : `the store's node ${this.server}`;
     const next =
       this.#state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
-    return unavailable(`${where} is unavailable (${this.#reason}); ${next}`, this.#reason);
+    return unavailable(`${where} is unavailable (${this.reason}); ${next}`, this.reason);
   }
 
   /** Call it before each call. If the probes have slowed down for lack of traffic, the next one is sent now. */
@@ -132,98 +121,53 @@ export class Circuit implements ResultCounter {
   /** Stops the probes for good, including one in flight. */
   stop(): void {
     this.#prober.stop();
-    this.#failureReport.flush();
+    this.diagnosis.stop();
   }
 
-  // The results of calls. ResultCounter describes when each method is called.
+  // The results of calls
 
-  succeeded(generation: number, startedAt = this.#options.clock.now()): void {
-    // A background call can pass an open circuit, but does not close it.
-    if (generation !== this.#generation || this.isOpen) return;
+  countSuccess(generation: number, sentAt = this.#options.clock.now()): void {
+    if (!this.#countsResultsOf(generation)) return;
     if (this.#state === "trial") this.#close();
 
-    this.#failureRate.recordSuccess(startedAt);
+    this.#failureRate.recordSuccess(sentAt);
     this.#schedule.recordSuccess();
-    this.#slowness.recordSuccess();
+    this.diagnosis.recordSuccess();
   }
 
-  failed(generation: number, reason: string): void {
-    if (generation !== this.#generation || this.isOpen) return;
+  countFailure(generation: number, reason: string): void {
+    if (!this.#countsResultsOf(generation)) return;
 
     this.#failureRate.recordFailure(this.#options.clock.now());
     if (this.#state === "trial" || this.#failureRate.shouldOpen) {
-      // The report may have the store's own error, which explains more than this call's timeout.
-      this.#open(this.#failureReport.reason ?? reason);
+      this.#open(this.diagnosis.recentFailure ?? reason);
     }
   }
 
-  unreachable(reason: string): void {
+  /** Opens the circuit at once, as after a failed connection. */
+  trip(reason: string): void {
     if (!this.isOpen) this.#open(reason);
   }
 
-  report(error: Error): void {
-    const isTimeout = error instanceof NoAnswerError;
-    if (!isTimeout) {
-      this.#slowness.recordError();
-    } else if (this.#generation === 0) {
-      this.#slowness.assumeRoundTrip(this.#options.store.roundTripMs ?? 0);
-    }
-
-    if (this.#reportsFailures) this.#failureReport.add(reasonOf(error), { isTimeout });
-  }
-
-  reportLateError(error: Error): void {
-    this.#slowness.recordError();
-    if (this.#reportsFailures) this.#failureReport.explain(reasonOf(error));
-  }
-
-  answeredLate(startedAt: number): void {
-    const now = this.#options.clock.now();
-    const tookMs = Math.ceil((now - startedAt) / 1_000);
-    this.#slowness.recordLateAnswer(tookMs, now);
-
-    // A few late answers may only have waited for a new connection. Above MAX_TIMEOUT_MS, no setting would help.
-    const isOftenLate = this.isOpen
-      ? this.#slowness.isConfirmedBy(startedAt)
-      : this.#failureRate.isAtLeast(WARNING_SHARE);
-    if (isOftenLate && tookMs <= MAX_TIMEOUT_MS) this.#slowWarning.warn(tookMs, this);
-  }
-
-  /** An open circuit has already reported the outage as a change of its state. */
-  get #reportsFailures(): boolean {
-    return !this.isOpen && !this.#prober.isStopped;
-  }
-
-  #recordPingAnswer(startedAt: number): void {
-    const tookUs = this.#options.clock.now() - startedAt;
-    this.#reason = this.#describeAnswer(Math.ceil(tookUs / 1_000));
-    if (tookUs > this.timeoutMs * 1_000) this.answeredLate(startedAt);
-  }
-
-  #recordPingError(reason: string): void {
-    this.#reason = reason;
-    this.#slowness.recordError();
-  }
-
-  #describeAnswer(tookMs: number): string {
-    return `an answer after ${tookMs} ms, and the timeout is ${this.timeoutMs} ms`;
+  /** A background call can pass an open circuit, but its result does not change the state. */
+  #countsResultsOf(generation: number): boolean {
+    return generation === this.#generation && !this.isOpen;
   }
 
   // Changes of state
 
-  #open(reason: string): void {
+  #open(failure: string): void {
     // Without probes, the circuit would never close again.
     if (this.#prober.isStopped) return;
 
     const wasClosed = !this.isOpen;
-    const { roundTripMs } = this.#slowness;
-    this.#generation += 1;
-    this.#reason = roundTripMs === undefined ? reason : this.#describeAnswer(roundTripMs);
-    this.#failureReport.recordOpening(reason);
-
+    const explanation = this.diagnosis.recordOpening(failure);
     const delayMs = this.#schedule.planNext();
-    this.#changeState("open", this.#reason, roundTripMs);
-    if (wasClosed && roundTripMs !== undefined) this.#slowWarning.warn(roundTripMs, this);
+    this.#generation += 1;
+    this.#changeState("open", explanation);
+
+    const { roundTripMs } = explanation;
+    if (wasClosed && roundTripMs !== undefined) this.diagnosis.warnOfSlowness(roundTripMs);
 
     // The timer starts last, so that the delay counts from the report even if a hook stalls the process.
     if (!this.#options.store.isServerless) this.#prober.probeAfter(delayMs);
@@ -231,14 +175,13 @@ export class Circuit implements ResultCounter {
 
   #close(): void {
     this.#failureRate.reset();
-    this.#slowness.reset();
-    this.#slowWarning.recordClosing();
+    this.diagnosis.recordClosing();
 
     this.#changeState("closed");
     this.channel.queue.resume();
   }
 
-  #changeState(state: CircuitState, reason?: string, roundTripMs?: number): void {
+  #changeState(state: CircuitState, { reason, roundTripMs }: Partial<Explanation> = {}): void {
     this.#state = state;
 
     const change = { node: this.server, timeoutMs: this.timeoutMs, state, reason };

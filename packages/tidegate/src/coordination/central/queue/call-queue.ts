@@ -9,12 +9,13 @@ import type { Awaitable } from "../../../ports/awaitable.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { MAX_QUEUE_MS } from "../../../ports/timer.ts";
-import { defaultMaxBytes } from "../../../runtime/system.ts";
+import { BacklogBudget, type BudgetOptions } from "./backlog-budget.ts";
 import {
   type AnyCall,
   type CallEnd,
   type CallKind,
   type CallSender,
+  type CallState,
   PendingCall,
 } from "./pending-call.ts";
 import { SendWindow, type SendWindowOptions } from "./send-window.ts";
@@ -26,14 +27,6 @@ import { WaitingCalls } from "./waiting-calls.ts";
 export const LIGHT = 1;
 /** The weight of any other check, and of each key of a command. */
 export const HEAVY = 2;
-
-/** So many calls may wait for each millisecond that they have. More would get no turn before their deadline. */
-const WAITING_PER_MS = 200;
-/** The heap size of a waiting command, and of each unit of its weight. A test measures them. */
-const COMMAND_BYTES = 1_900;
-const WEIGHT_BYTES = 700;
-/** The heap size of a position in the queue, without the name of its key. */
-const POSITION_BYTES = 350;
 
 /**
  * The calls of a key wait separately for each purpose. So a flood of checks holds up neither the key's refunds
@@ -54,13 +47,11 @@ export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   answerFromMemory?(request: Request): Answer | undefined;
 }
 
-export interface CallQueueOptions extends SendWindowOptions {
+export interface CallQueueOptions extends SendWindowOptions, BudgetOptions {
   readonly clock: Clock;
   readonly store?: Pick<StoreConnection, "busyAnswers" | "isContended">;
   /** How long a call may wait for a busy store. Default: MAX_QUEUE_MS. */
   readonly maxQueueMs?: number | undefined;
-  /** Returns the number of queues that share the memory for waiting calls: one for each server. Default: 1. */
-  readonly queues?: (() => number) | undefined;
   /** Called for each call that is shed. */
   shed(): void;
 }
@@ -70,12 +61,10 @@ export class CallQueue implements Load, CallSender {
   readonly maxQueueMs: number;
   readonly #options: CallQueueOptions;
   readonly #window: SendWindow;
+  readonly #budget: BacklogBudget;
   readonly #waiting = new WaitingCalls<AnyCall>();
   /** Calls of a large batch whose turn came while their circuit breaker was open. They wait for resume(). */
   readonly #paused = new Set<AnyCall>();
-  /** The heap size of the calls that had to wait, and are not over. */
-  #heapBytes = 0;
-  #maxHeapBytes: number | undefined;
   #busyAnswers = 0;
   #answeredUpTo = Number.NEGATIVE_INFINITY;
   #isRefillPlanned = false;
@@ -84,6 +73,7 @@ export class CallQueue implements Load, CallSender {
     this.#options = options;
     this.#window = new SendWindow(options);
     this.maxQueueMs = options.maxQueueMs ?? MAX_QUEUE_MS;
+    this.#budget = new BacklogBudget(this.maxQueueMs, options);
   }
 
   /**
@@ -143,15 +133,18 @@ export class CallQueue implements Load, CallSender {
 
   // CallSender: calls report back through these.
 
-  ended(call: AnyCall, end: CallEnd): void {
+  ended(call: AnyCall, end: CallEnd, stateBefore: CallState): void {
     if (end === "answered") this.#recordAnswer(call);
     else if (end === "failed") this.#window.recordFailure();
 
-    if (call.isSent) this.#window.remove(call.weight);
-    else if (call.position !== undefined) this.#waiting.remove(call.position);
-    else this.#paused.delete(call);
+    if (stateBefore === "sent") {
+      this.#window.remove(call.weight);
+    } else {
+      this.#waiting.delete(call);
+      this.#paused.delete(call);
+    }
 
-    this.#heapBytes -= call.heapBytes;
+    this.#budget.release(call);
     this.#planRefill();
   }
 
@@ -166,35 +159,19 @@ export class CallQueue implements Load, CallSender {
     this.#window.recordAnswer();
     this.#answeredUpTo = call.sentAt;
 
-    const hasBacklog = this.#heapBytes > 0;
-    if (hasBacklog || this.#window.keepsStoreBusy) this.#busyAnswers += 1;
+    if (this.#budget.hasBacklog || this.#window.keepsStoreBusy) this.#busyAnswers += 1;
   }
 
   // Waiting
 
   #enqueue(call: AnyCall, purpose = purposeOf(call)): void {
-    const name = `${purpose}:${kindOf(call).nameOf(call.request)}`;
-    call.position = this.#waiting.add(call, name, purpose === "urgent");
+    const kind = kindOf(call);
+    const name = `${purpose}:${kind.nameOf(call.request)}`;
+    this.#waiting.add(call, name, purpose === "urgent");
+    this.#budget.count(call, name, kind.bytes);
 
-    // A paused or postponed call may have been counted before.
-    if (call.heapBytes === 0) {
-      call.heapBytes = estimateHeapBytes(call, name);
-      this.#heapBytes += call.heapBytes;
-    }
-
-    this.#shedExcess();
-  }
-
-  #shedExcess(): void {
-    // A backlog is freed within seconds, so it may take more memory than the counts of a memory store.
-    this.#maxHeapBytes ??= 2 * defaultMaxBytes();
-    const maxBytes = this.#maxHeapBytes / (this.#options.queues?.() ?? 1);
-    const maxCalls = WAITING_PER_MS * Math.max(this.maxQueueMs, this.#options.shortestTimeoutMs());
-
-    const waiting = this.#waiting;
-    while (waiting.size > maxCalls || (waiting.size > 0 && this.#heapBytes > maxBytes)) {
-      // The call leaves the queue through ended().
-      waiting.victim.giveUp(OVERLOADED);
+    while (this.#waiting.size > 0 && this.#budget.isExceeded(this.#waiting.size)) {
+      this.#waiting.takeVictim().giveUp(OVERLOADED);
     }
   }
 
@@ -212,11 +189,8 @@ export class CallQueue implements Load, CallSender {
     const { refillLimit } = this.#window;
 
     while (this.#waiting.size > 0 && this.#window.inFlight < refillLimit) {
-      const call = this.#waiting.pickNext();
-      this.#waiting.remove(call.position!);
-      call.position = undefined;
-
-      if (call.awaitsCircuit) this.#paused.add(call);
+      const call = this.#waiting.takeNext();
+      if (call.tick.awaitsCircuit) this.#paused.add(call);
       else this.#serve(call, now);
     }
     this.#isRefillPlanned = false;
@@ -229,8 +203,8 @@ export class CallQueue implements Load, CallSender {
       const answer = kind.answerFromMemory?.(call.request);
       if (answer !== undefined) {
         call.answerFromMemory(answer);
-      } else if (call.isTooLateToSend) {
-        call.expire();
+      } else if (call.tick.timer.isLate) {
+        call.giveUp(call.tick.deadlineError);
       } else {
         call.markSentAfterWait(now);
         this.#waiting.chargeTurn(call);
@@ -250,10 +224,4 @@ function kindOf({ kind }: AnyCall): QueuedKind<unknown, unknown> {
 
 function purposeOf(call: AnyCall): CallPurpose {
   return kindOf(call).purposeOf?.(call.request) ?? "check";
-}
-
-function estimateHeapBytes(call: AnyCall, name: string): number {
-  const callBytes = kindOf(call).bytes ?? COMMAND_BYTES + WEIGHT_BYTES * call.weight;
-  // The key and its name are two strings, with up to two bytes for each character.
-  return callBytes + POSITION_BYTES + 4 * name.length;
 }

@@ -27,12 +27,13 @@ export interface CallKind<Request, Answer> {
 /** "dropped" is any end that shows nothing about the store's health, such as an answer from memory. */
 export type CallEnd = "answered" | "failed" | "dropped";
 
+export type CallState = "waiting" | "sent" | "over";
+
 export type AnyCall = PendingCall<unknown, unknown>;
 
 /** The queue that sends a call. */
 export interface CallSender {
-  /** Called just before the call is over, so `isSent` still shows whether it was in flight. */
-  ended(call: AnyCall, end: CallEnd): void;
+  ended(call: AnyCall, end: CallEnd, stateBefore: CallState): void;
   /** Called if the store hands a call back without having run it, as on a locked row. */
   postponed(call: AnyCall): void;
 }
@@ -44,15 +45,17 @@ export class PendingCall<Request, Answer> {
   readonly weight: number;
   /** The store's answer, or that of the fallback. */
   readonly answer: Promise<Answer>;
+  readonly tick: Tick;
 
-  // Only the queue uses these two. They are stored here to save an object for each waiting call.
+  // Two parts of the queue keep their data here, which saves an object for each waiting call.
+  /** Belongs to WaitingCalls. */
   position: Position<AnyCall> | undefined;
+  /** Belongs to BacklogBudget. */
   heapBytes = 0;
 
   readonly #sender: CallSender | undefined;
-  readonly #tick: Tick;
   readonly #indexInTick: number;
-  #state: "waiting" | "sent" | "over" = "waiting";
+  #state: CallState = "waiting";
   #sentAt: number;
   #resolveAnswer!: (answer: unknown) => void;
   #rejectAnswer!: (error: unknown) => void;
@@ -77,13 +80,9 @@ export class PendingCall<Request, Answer> {
       this.#rejectAnswer = reject;
     });
 
-    this.#tick = timeout.presentTick(maxQueueMs);
-    this.#indexInTick = this.#tick.add(this);
-    this.#sentAt = this.#tick.startedAt;
-  }
-
-  get isSent(): boolean {
-    return this.#state === "sent";
+    this.tick = timeout.presentTick(maxQueueMs);
+    this.#indexInTick = this.tick.add(this);
+    this.#sentAt = this.tick.startedAt;
   }
 
   /** In microseconds. If the call did not have to wait, this is the start of its tick. */
@@ -91,20 +90,15 @@ export class PendingCall<Request, Answer> {
     return this.#sentAt;
   }
 
+  /** Whether the call is waiting in the queue, or has lost time there. */
   get hasQueued(): boolean {
-    return !this.isSent || this.#sentAt !== this.#tick.startedAt;
+    const queuedUs = this.#sentAt - this.tick.startedAt;
+    return this.#state !== "sent" || queuedUs !== 0;
   }
 
+  /** Whether the call is waiting beyond its timeout. */
   get isOverdue(): boolean {
-    return this.#tick.isOverdue;
-  }
-
-  get awaitsCircuit(): boolean {
-    return this.#tick.awaitsCircuit;
-  }
-
-  get isTooLateToSend(): boolean {
-    return this.#tick.isLate;
+    return this.tick.timer.isOverdue;
   }
 
   markSentAtOnce(): void {
@@ -114,7 +108,7 @@ export class PendingCall<Request, Answer> {
   markSentAfterWait(now: number): void {
     this.#state = "sent";
     this.#sentAt = now;
-    this.#tick.beginAttempt();
+    this.tick.beginAttempt();
   }
 
   /** Waits for the store's result, and returns `this.answer`. */
@@ -129,12 +123,12 @@ export class PendingCall<Request, Answer> {
 
   #receiveAnswer(answer: Answer): void {
     if (this.#state === "over") {
-      this.#tick.reportLateAnswer(this.#sentAt);
+      this.tick.context.breaker.diagnosis?.recordLateAnswer(this.#sentAt);
       this.kind.late?.(this.request, answer);
       return;
     }
 
-    this.#end("answered");
+    this.#endAsAnswered();
     this.kind.arrived?.(this.request, answer, this.#sentAt);
     this.#resolveAnswer(answer);
   }
@@ -144,7 +138,9 @@ export class PendingCall<Request, Answer> {
 
     if (this.#state === "over") {
       const isOnlyBusy = isPostponed || error === OVERLOADED;
-      if (isUnavailable(error) && !isOnlyBusy) this.#tick.reportLateError(error);
+      if (isUnavailable(error) && !isOnlyBusy) {
+        this.tick.context.breaker.diagnosis?.recordLateError(error);
+      }
     } else if (isPostponed) {
       this.#state = "waiting";
       this.#sender?.postponed(this);
@@ -152,7 +148,7 @@ export class PendingCall<Request, Answer> {
       this.giveUp(error);
     } else {
       // Any other error, such as that of an invalid request, is an answer of a healthy store.
-      this.#end("answered");
+      this.#endAsAnswered();
       this.#rejectAnswer(error);
     }
   }
@@ -163,19 +159,10 @@ export class PendingCall<Request, Answer> {
     this.#resolveAnswer(answer);
   }
 
-  /** Ends a waiting call whose turn has come too late. */
-  expire(): void {
-    this.giveUp(this.#tick.deadlineError);
-  }
-
   /** Answers with the fallback, unless the call is over. */
   giveUp(error: Error): void {
     if (this.#state === "over") return;
-    this.#tick.reportError(error);
-
-    // Neither overload nor a single damaged or locked key must open the circuit.
-    const isOutage = error !== OVERLOADED && !(error instanceof KeyUnavailableError);
-    this.#end(isOutage ? "failed" : "dropped", error);
+    this.#endWithError(error);
 
     try {
       this.#resolveAnswer(this.kind.fallback(this.request, error));
@@ -184,12 +171,30 @@ export class PendingCall<Request, Answer> {
     }
   }
 
-  #end(end: CallEnd, error?: Error): void {
-    this.#tick.remove(this.#indexInTick);
-    this.#sender?.ended(this, end);
-    this.#state = "over";
+  #endAsAnswered(): void {
+    this.#end("answered");
+    this.tick.countSuccess(this.#sentAt);
+  }
 
-    if (end !== "dropped") this.#tick.endAttempt(this.#sentAt, error);
+  #endWithError(error: Error): void {
+    const { load, breaker } = this.tick.context;
+    if (error === OVERLOADED) load?.shed();
+    else breaker.diagnosis?.recordError(error);
+
+    // Neither overload nor a single damaged or locked key must open the circuit.
+    if (error === OVERLOADED || error instanceof KeyUnavailableError) {
+      this.#end("dropped");
+    } else {
+      this.#end("failed");
+      this.tick.countFailure(error);
+    }
+  }
+
+  #end(end: CallEnd): void {
+    const stateBefore = this.#state;
+    this.#state = "over";
+    this.tick.remove(this.#indexInTick);
+    this.#sender?.ended(this, end, stateBefore);
   }
 }
 

@@ -4,17 +4,9 @@
 import { isBug, reasonOf } from "../../../errors.ts";
 import { withResolvers } from "../../../platform/es2024.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
-import { afterSteps } from "../../../ports/timer.ts";
-import { Tick } from "./tick.ts";
-import {
-  busyAnswersOf,
-  isBusySince,
-  type Load,
-  type ResultCounter,
-  type TickContext,
-  type Timing,
-  type WatchedTick,
-} from "./tick-context.ts";
+import { SilenceWatch } from "./silence-watch.ts";
+import { Tick, type TickContext } from "./tick.ts";
+import type { Breaker, Load, Timing } from "./tick-context.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {
@@ -30,23 +22,21 @@ interface TimeoutOptions extends Timing {
 }
 
 /**
- * Groups the calls that begin in one tick of the event loop into a Tick, which has one timer for all of them.
- *
- * While the store is busy, a tick lets its calls wait beyond the timeout. Such a tick is overdue. This class watches
- * the store on behalf of all overdue ticks, and notifies them if it falls silent.
+ * A timeout that many calls share. The calls that begin in one tick of the event loop form a Tick, with one timer for
+ * all of them. That timer starts when the store can receive the calls: after the tick, and once it is connected.
  */
 export class Timeout {
   readonly #store: TimeoutOptions["store"];
   readonly #context: TickContext;
   /** The calls of the present tick of the event loop, with one Tick for each deadline. */
   readonly #presentTicks: Tick[] = [];
-  readonly #overdueTicks = new Set<WatchedTick>();
-  #cancelWatch: (() => void) | undefined;
   /** Created once, because a stack trace takes longer than a decision. */
   #error: NoAnswerError | undefined;
-  #hasStartedTimer = false;
+  /** True until the first timer starts. The store may be making its first connection until then. */
+  #isStarting = true;
 
-  constructor(timeoutMs: number, options: TimeoutOptions, counter?: ResultCounter) {
+  /** @param breaker gets the results of the calls. An owner that counts them by itself needs only `isOpen`, if any. */
+  constructor(timeoutMs: number, options: TimeoutOptions, breaker: Partial<Breaker> = {}) {
     const { store, clock, timer, scheduler, load } = options;
     this.#store = store;
     this.#context = {
@@ -54,11 +44,10 @@ export class Timeout {
       timer,
       scheduler,
       load,
-      counter,
+      breaker,
       timeoutMs,
+      silenceWatch: new SilenceWatch(timeoutMs, options),
       timeoutError: () => (this.#error ??= new NoAnswerError(timeoutMs)),
-      watch: (tick) => this.#watch(tick),
-      unwatch: (tick) => this.#unwatch(tick),
     };
   }
 
@@ -68,8 +57,10 @@ export class Timeout {
    */
   presentTick(maxQueueMs = this.#context.load?.maxQueueMs ?? 0): Tick {
     const maxWaitMs = Math.max(this.#context.timeoutMs, maxQueueMs);
-    const present = this.#presentTicks.find((tick) => tick.maxWaitMs === maxWaitMs);
-    return present ?? this.#beginTick(maxWaitMs);
+    for (const tick of this.#presentTicks) {
+      if (tick.timer.maxWaitMs === maxWaitMs) return tick;
+    }
+    return this.#beginTick(maxWaitMs);
   }
 
   #beginTick(maxWaitMs: number): Tick {
@@ -77,51 +68,25 @@ export class Timeout {
     this.#presentTicks.push(tick);
 
     // The first connection may fail before this tick has ended, so listen for its result at once.
-    const firstConnection = this.#hasStartedTimer ? undefined : this.#awaitConnection();
+    const firstConnection = this.#isStarting ? this.#watchConnection() : undefined;
 
-    // The time begins when the store can receive the calls: at the end of the tick, and once it is connected.
     this.#context.scheduler.afterTick(async () => {
+      // These callbacks run in the order of the ticks, so this removes `tick`.
       this.#presentTicks.shift();
 
-      const connection = firstConnection ?? this.#awaitConnection();
+      const connection = firstConnection ?? this.#watchConnection();
       if (connection !== undefined) await connection;
 
-      this.#hasStartedTimer = true;
+      this.#isStarting = false;
       tick.startTimer();
     });
     return tick;
   }
 
-  /** Returns undefined unless the store is connecting. A failure goes to the circuit, and does not reject. */
-  #awaitConnection(): Promise<void> | undefined {
+  /** If the store is connecting, returns a promise for the end of that attempt. A failure opens the circuit. */
+  #watchConnection(): Promise<void> | undefined {
     return this.#store.connecting()?.catch((error: Error) => {
-      if (!isBug(error)) this.#context.counter?.unreachable?.(reasonOf(error));
-    });
-  }
-
-  #watch(tick: WatchedTick): void {
-    this.#overdueTicks.add(tick);
-    if (this.#overdueTicks.size === 1) this.#watchForSilence();
-  }
-
-  #unwatch(tick: WatchedTick): void {
-    const wasWatched = this.#overdueTicks.delete(tick);
-    if (wasWatched && this.#overdueTicks.size === 0) this.#cancelWatch?.();
-  }
-
-  /** Checks once per timeout whether the store is still busy. One timer serves thousands of overdue ticks. */
-  #watchForSilence(): void {
-    const { timer, scheduler, load, timeoutMs } = this.#context;
-    const busyAnswers = busyAnswersOf(load);
-
-    this.#cancelWatch = afterSteps(timer, timeoutMs, () => {
-      this.#watchForSilence();
-
-      // If this process was blocked, answers may have arrived already. Let it read them first.
-      scheduler.afterTick(() => {
-        if (isBusySince(load, busyAnswers)) return;
-        for (const tick of this.#overdueTicks) tick.onSilence();
-      });
+      if (!isBug(error)) this.#context.breaker.trip?.(reasonOf(error));
     });
   }
 }
@@ -141,7 +106,7 @@ export function withinTimeout<T>(
 ): TimedCall<T> {
   const { promise, resolve, reject } = withResolvers<T>();
   const cancelTimer = timer.after(timeoutMs, () => {
-    // As above, an answer that has already arrived wins.
+    // If this process was blocked, the answer may have arrived already. Let it read that first.
     scheduler.afterTick(() => reject(new NoAnswerError(timeoutMs)));
   });
 

@@ -23,7 +23,7 @@ interface Flow<Call extends WaitingCall> extends Linked<Flow<Call>> {
   readonly name: string;
   readonly calls: Arrivals<Call>;
   weight: number;
-  /** Undefined while the flow has only ever had one sparse call. Once it joins, it stays until it is empty. */
+  /** The round robin that the flow has joined, if any. It stays there until it is empty. */
   roundRobin: LinkedList<Flow<Call>> | undefined;
 }
 
@@ -34,7 +34,12 @@ export interface Position<Call extends WaitingCall> {
   readonly inSparse: Entry<Call> | undefined;
 }
 
-export class WaitingCalls<Call extends WaitingCall> {
+interface Positioned<Call extends WaitingCall> extends WaitingCall {
+  /** Undefined unless the call is waiting. */
+  position: Position<Call> | undefined;
+}
+
+export class WaitingCalls<Call extends Positioned<Call>> {
   readonly #flows = new Map<string, Flow<Call>>();
   readonly #classes = {
     urgent: new LinkedList<Flow<Call>>(),
@@ -58,7 +63,7 @@ export class WaitingCalls<Call extends WaitingCall> {
   }
 
   /** The calls with one `flowName` must either all be urgent, or none. */
-  add(call: Call, flowName: string, isUrgent: boolean): Position<Call> {
+  add(call: Call, flowName: string, isUrgent: boolean): void {
     if (!this.#isGroupOpen) this.#openGroup();
 
     const flow = this.#flows.get(flowName) ?? this.#createFlow(flowName);
@@ -68,21 +73,24 @@ export class WaitingCalls<Call extends WaitingCall> {
 
     const { sparse, bulk, urgent } = this.#classes;
     const isSparse = !isUrgent && flow.weight <= SPARSE_WEIGHT;
-    const isLoneSparseCall = isSparse && flow.calls.first === undefined;
-    if (flow.roundRobin === undefined && !isLoneSparseCall) {
-      flow.roundRobin = isUrgent ? urgent : bulk;
-      flow.roundRobin.insertAfter(flow.roundRobin.last, flow);
-    }
+    const hasEarlierCalls = flow.calls.first !== undefined;
+    if (isUrgent) joinRoundRobin(flow, urgent);
+    else if (hasEarlierCalls || !isSparse) joinRoundRobin(flow, bulk);
 
     const inSparse = isSparse ? sparse.push(call, this.#groupId) : undefined;
     const inFlow = flow.calls.push(call, this.#groupId);
-    return { flow, inFlow, inSparse };
+    call.position = { flow, inFlow, inSparse };
   }
 
-  remove({ flow, inFlow, inSparse }: Position<Call>): void {
+  /** Removes a call, if it is waiting. */
+  delete(call: Call): void {
+    if (call.position === undefined) return;
+    const { flow, inFlow, inSparse } = call.position;
+    call.position = undefined;
+
     if (inSparse !== undefined) this.#classes.sparse.remove(inSparse);
     flow.calls.remove(inFlow);
-    flow.weight -= inFlow.call.weight;
+    flow.weight -= call.weight;
     this.#size -= 1;
 
     if (flow.calls.first === undefined) {
@@ -91,31 +99,48 @@ export class WaitingCalls<Call extends WaitingCall> {
     }
   }
 
-  /** Advances to the call whose turn it is. A call must be waiting, and the caller must then remove it. */
-  pickNext(): Call {
+  /** Removes and returns the call whose turn it is. A call must be waiting. */
+  takeNext(): Call {
+    this.#advanceTurn();
+    const call = this.#pickFrom(this.#turn);
+    this.delete(call);
+    return call;
+  }
+
+  /** Charges the call from takeNext() to its class, if it is sent. One that ends without the store costs nothing. */
+  chargeTurn({ weight }: Call): void {
+    this.#deficits[this.#turn] -= weight;
+  }
+
+  /** Removes and returns the call to shed if too many wait. A call must be waiting. */
+  takeVictim(): Call {
+    const call = this.#findVictim();
+    this.delete(call);
+    return call;
+  }
+
+  /** Passes the turn on until a class has both calls and some weight left to send. */
+  #advanceTurn(): void {
     const deficits = this.#deficits;
     while (deficits[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
       // A class cannot save up the rest of a turn that it did not need.
       deficits[this.#turn] = Math.min(deficits[this.#turn], 0) + QUANTUM[this.#turn];
       this.#turn = NEXT_CLASS[this.#turn];
     }
-    if (this.#turn === "sparse") return this.#classes.sparse.pickNext();
+  }
+
+  #pickFrom(callClass: CallClass): Call {
+    if (callClass === "sparse") return this.#classes.sparse.pickNext();
 
     // Round robin: serve the first flow, and move it to the end.
-    const flows = this.#classes[this.#turn];
+    const flows = this.#classes[callClass];
     const flow = flows.first!;
     flows.remove(flow);
     flows.insertAfter(flows.last, flow);
     return flow.calls.pickNext();
   }
 
-  /** Call it if the picked call is sent. A call that ends without the store costs its class nothing. */
-  chargeTurn({ weight }: Call): void {
-    this.#deficits[this.#turn] -= weight;
-  }
-
-  /** The call to shed if too many wait. A call must be waiting. */
-  get victim(): Call {
+  #findVictim(): Call {
     // A flow that fills a tenth of the queue is most likely the flood, and loses its newest call.
     const heaviest = this.#heaviest;
     if (heaviest !== undefined && 10 * heaviest.weight > this.#size) {
@@ -148,4 +173,14 @@ export class WaitingCalls<Call extends WaitingCall> {
     this.#flows.set(name, flow);
     return flow;
   }
+}
+
+function joinRoundRobin<Call extends WaitingCall>(
+  flow: Flow<Call>,
+  flows: LinkedList<Flow<Call>>,
+): void {
+  if (flow.roundRobin !== undefined) return;
+
+  flow.roundRobin = flows;
+  flows.insertAfter(flows.last, flow);
 }

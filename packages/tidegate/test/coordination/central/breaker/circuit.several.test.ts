@@ -34,7 +34,7 @@ function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
   /** Opens the circuit of a key. */
   const open = (key: string, one = policy) => {
     const circuit = circuits.route(one, key);
-    for (let time = 0; time < 5; time += 1) circuit.failed(circuit.generation, "gone");
+    for (let time = 0; time < 5; time += 1) circuit.countFailure(circuit.generation, "gone");
     return circuit;
   };
   return { circuits, clock, timer, store, changes, open };
@@ -209,7 +209,7 @@ test("trap 8: of 10,000 circuits, the closed ones are dropped and stopped", () =
   assert.notEqual(fill(one, 1)[0], all[0]);
   assert.notEqual(one.circuits.route(policy, "a"), circuit);
   assert.equal(one.circuits.route(policy, "b"), open, "which is still probed");
-  for (let time = 0; time < 9; time += 1) circuit.failed(circuit.generation, "late");
+  for (let time = 0; time < 9; time += 1) circuit.countFailure(circuit.generation, "late");
   assert.equal(one.timer.size, 1, "one that nobody knows any more probes nothing");
 });
 
@@ -217,7 +217,7 @@ test("trap 8: if all of 10,000 circuits are open, the oldest is dropped and no l
   const one = createTestCircuits({ cluster: true });
   const all = fill(one, 10_000);
   for (const circuit of all) {
-    for (let time = 0; time < 5; time += 1) circuit.failed(circuit.generation, "gone");
+    for (let time = 0; time < 5; time += 1) circuit.countFailure(circuit.generation, "gone");
   }
   assert.equal(one.timer.size, 10_000);
   fill(one, 5, 10_000);

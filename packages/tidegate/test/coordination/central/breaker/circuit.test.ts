@@ -38,10 +38,10 @@ function createTestBreaker(random = 0) {
     telemetry: { onCircuitChange: ({ state, reason }) => void changes.push([state, reason]) },
   });
   const fail = (times = 1) => {
-    for (let time = 0; time < times; time += 1) breaker.failed(breaker.generation, "gone");
+    for (let time = 0; time < times; time += 1) breaker.countFailure(breaker.generation, "gone");
   };
   const succeed = (times = 1) => {
-    for (let time = 0; time < times; time += 1) breaker.succeeded(breaker.generation);
+    for (let time = 0; time < times; time += 1) breaker.countSuccess(breaker.generation);
   };
   return { breaker, clock, timer, changes, probes, fail, succeed };
 }
@@ -210,18 +210,18 @@ test("the results of calls that started before it opened are ignored", async () 
   const { breaker, timer, fail, changes } = one;
   const before = breaker.generation;
   fail(5);
-  breaker.failed(before, "late");
-  breaker.succeeded(before);
+  breaker.countFailure(before, "late");
+  breaker.countSuccess(before);
   assert.equal(breaker.state, "open");
   await timer.advanceMs(50);
-  breaker.failed(before, "late");
-  breaker.succeeded(before);
+  breaker.countFailure(before, "late");
+  breaker.countSuccess(before);
   assert.equal(breaker.state, "half-open");
   await endProbe(one);
-  for (let time = 0; time < 50; time += 1) breaker.failed(before, "late");
+  for (let time = 0; time < 50; time += 1) breaker.countFailure(before, "late");
   assert.equal(breaker.state, "closed");
   fail(4);
-  breaker.succeeded(before);
+  breaker.countSuccess(before);
   fail();
   assert.equal(breaker.state, "open", "an old success does not end a row");
   assert.equal(changes.filter(([state]) => state === "open").length, 2);

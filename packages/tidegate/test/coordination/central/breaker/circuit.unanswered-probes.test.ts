@@ -29,7 +29,7 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     random: { next: () => 1 },
   });
   const circuit = circuits.route(policy, "a");
-  for (let call = 0; call < 5; call += 1) circuit.failed(circuit.generation, "down");
+  for (let call = 0; call < 5; call += 1) circuit.countFailure(circuit.generation, "down");
   return { circuits, circuit, timer };
 }
 

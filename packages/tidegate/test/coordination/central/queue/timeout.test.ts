@@ -26,9 +26,9 @@ function createTestCircuit() {
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
   Object.defineProperty(circuit, "generation", { value: 7 });
   // Its timer would count as one of a timeout.
-  circuit.report = () => undefined;
-  circuit.succeeded = (generation) => void votes.push(`succeeded ${generation}`);
-  circuit.failed = (generation, reason) => void votes.push(`${reason}, ${generation}`);
+  circuit.diagnosis.recordError = () => undefined;
+  circuit.countSuccess = (generation) => void votes.push(`succeeded ${generation}`);
+  circuit.countFailure = (generation, reason) => void votes.push(`${reason}, ${generation}`);
   /** Sends the calls, and lets their timeout pass, and the tick after it. */
   const expire = async () => {
     scheduler.endTick();
