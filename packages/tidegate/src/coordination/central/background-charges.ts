@@ -1,8 +1,9 @@
 // Charges the shared store with units that the coordination "hybrid" has already allowed, so no request waits for these
-// calls. There are two occasions:
-// - A *payment* reports the units that a node has allowed on credit.
-// - A *charge* reports a request that the fallback has allowed, because the store is too distant to answer in time. The
-//   store's late denial goes into the denial cache, and limits the key's next requests. A *recheck* keeps it current.
+// calls. There are three kinds:
+// - A *payment* charges the units that a node has allowed on credit.
+// - A *report* charges a request that the fallback has allowed, because the store is too distant to answer in
+//   time. If the store denies it, that denial goes into the denial cache, and limits the key's next requests.
+// - A *recheck* charges nothing. It asks whether such a cached denial still holds.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
@@ -22,15 +23,7 @@ interface Payment extends Part {
 export class BackgroundCharges {
   readonly #context: GuardContext;
 
-  constructor(context: GuardContext) {
-    this.#context = context;
-  }
-
-  /** Rejects if the store does not answer in time. No fallback answers, because it would not count the units. */
-  pay(payment: Payment): Promise<Decision> {
-    const { channel } = this.#context.circuits.route(payment.policy, payment.key);
-    return channel.sendInBackground(this.#payments, payment, LIGHT);
-  }
+  // These tell the server's queue how to send each kind of call, and what to do with its answer.
 
   readonly #payments: QueuedKind<Payment, Decision> = {
     nameOf: nameOfPart,
@@ -39,20 +32,7 @@ export class BackgroundCharges {
     fallback: throwUnavailable,
   };
 
-  #sendPayment({ chargeDenied, ...part }: Payment): Awaitable<Decision> {
-    const { store } = this.#context;
-    if (!chargeDenied) return store.check(part);
-
-    const outcome = store.run({ kind: "take", parts: [part], chargeDenied });
-    return andThen(outcome, ({ decision }) => decision);
-  }
-
-  /** Charges a request even beyond its limit. The store's denial then lasts until that debt is repaid. */
-  charge(part: Part, { channel }: Circuit): void {
-    channel.sendInBackground(this.#charges, part, HEAVY).catch(ignoreFailure);
-  }
-
-  readonly #charges: QueuedKind<Part, Outcome> = {
+  readonly #reports: QueuedKind<Part, Outcome> = {
     nameOf: nameOfPart,
     purposeOf: () => "charge",
     send: (part) => {
@@ -67,15 +47,6 @@ export class BackgroundCharges {
     fallback: throwUnavailable,
   };
 
-  /** Asks now and then whether a key's cached denial still holds, since another node may have reset the key. */
-  recheckIfDue({ policy, key }: Part, { channel }: Circuit): void {
-    const { denials, clock } = this.#context;
-    const cost = denials.claimRecheck(policy, key, clock.now());
-    if (cost === undefined) return;
-
-    channel.sendInBackground(this.#rechecks, { policy, key, cost }, LIGHT).catch(ignoreFailure);
-  }
-
   readonly #rechecks: QueuedKind<Part, Decision> = {
     nameOf: nameOfPart,
     send: (part) => this.#context.store.peek(part),
@@ -86,6 +57,38 @@ export class BackgroundCharges {
     },
     fallback: throwUnavailable,
   };
+
+  constructor(context: GuardContext) {
+    this.#context = context;
+  }
+
+  /** Rejects if the store does not answer in time. No fallback answers, because it would not count the units. */
+  pay(payment: Payment): Promise<Decision> {
+    const { channel } = this.#context.circuits.route(payment.policy, payment.key);
+    return channel.sendInBackground(this.#payments, payment, LIGHT);
+  }
+
+  /** Charges a request even beyond its limit. The store's denial then lasts until that debt is repaid. */
+  report(part: Part, { channel }: Circuit): void {
+    channel.sendInBackground(this.#reports, part, HEAVY).catch(ignoreFailure);
+  }
+
+  /** Asks now and then whether a key's cached denial still holds, since another node may have reset the key. */
+  recheckIfDue({ policy, key }: Part, { channel }: Circuit): void {
+    const { denials, clock } = this.#context;
+    const cost = denials.claimRecheck(policy, key, clock.now());
+    if (cost === undefined) return;
+
+    channel.sendInBackground(this.#rechecks, { policy, key, cost }, LIGHT).catch(ignoreFailure);
+  }
+
+  #sendPayment({ chargeDenied, ...part }: Payment): Awaitable<Decision> {
+    const { store } = this.#context;
+    if (!chargeDenied) return store.check(part);
+
+    const outcome = store.run({ kind: "take", parts: [part], chargeDenied });
+    return andThen(outcome, ({ decision }) => decision);
+  }
 }
 
 /** No caller waits for the result, and the circuit breaker reports an outage. */

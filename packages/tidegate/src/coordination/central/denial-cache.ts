@@ -17,6 +17,12 @@ const MAX_DENIALS = 20_000;
 /** After this time, the store is asked again, since another node may have reset the key or refunded units. */
 const FRESH_US = 900_000;
 
+/**
+ * How old a cached denial may be. It must be "fresh" while the store can be asked instead. In an outage or overload,
+ * a denial of "any age" holds until its time to retry.
+ */
+export type DenialAge = "fresh" | "any age";
+
 interface CachedDenial {
   readonly policy: Policy;
   readonly cost: number;
@@ -58,35 +64,21 @@ export class DenialCache {
     return sizeOf(this.#young) + sizeOf(this.#old);
   }
 
-  /**
-   * Returns the cached denial of a cost, with its times reduced by its age. The arguments are positional for speed.
-   * @param isStoreDown no node can change a key during an outage, so a denial then holds until its time to retry.
-   */
+  /** Returns the cached denial of a cost, with its times reduced by its age. The arguments are positional for speed. */
   find(
     policy: Policy,
     key: string,
     cost: number,
     now: number,
-    isStoreDown: boolean,
+    maxAge: DenialAge,
   ): Decision | undefined {
     const denial = this.#get(policy, key);
     if (denial === undefined || !isSamePolicy(denial.policy, policy)) return undefined;
-    if (!coversCost(denial, cost, isStoreDown) || !isInForce(denial, now, isStoreDown)) {
-      return undefined;
-    }
+    if (!coversCost(denial, cost, maxAge) || !isInForce(denial, now, maxAge)) return undefined;
 
-    const { limit, retryAfterMs, resetAfterMs } = denial.decision;
-    const isNeverAllowed = retryAfterMs === null || (limit > 0 && cost > limit);
-    // If another limit of the policy can never allow this cost, the answer needs its numbers, which are not cached.
-    if (!isNeverAllowed && isNever(policy, cost)) return undefined;
-
-    const ageMs = Math.floor((now - denial.askedAt) / 1_000);
-    return {
-      ...denial.decision,
-      retryAfterMs: isNeverAllowed ? null : retryAfterMs - ageMs,
-      resetAfterMs: Math.max(resetAfterMs - ageMs, 0),
-      source: "cache",
-    };
+    // Under 100 an hour and 5 a second, a cost of 6 is never possible. A denial by the hourly limit cannot show that.
+    const needsOtherLimit = !rulesOutForGood(denial.decision, cost) && isNever(policy, cost);
+    return needsOtherLimit ? undefined : repeatDenial(denial, cost, now);
   }
 
   /** Caches a decision if it is a denial. */
@@ -94,14 +86,11 @@ export class DenialCache {
     if (decision.allowed || !isCacheable(policy) || this.#generationSize === 0) return;
     if (this.#changes.hasChangedSince(policy, key, askedAt)) return;
 
-    // If the next denial may start a block, it must reach the store. So this one only replaces an earlier one.
-    const waitMs = decision.mayStartBlock ? 0 : (decision.retryAfterMs ?? Number.POSITIVE_INFINITY);
-
     // A key that was cut out of a longer string would keep all of that string in memory.
     const keyCopy = ownCopy(key);
     // Crossed thresholds are reported once, and must not be repeated from the cache.
     const cached = { ...withCrossed(decision), key: keyCopy };
-    const expiresAt = askedAt + waitMs * 1_000;
+    const expiresAt = expiryOf(decision, askedAt);
     this.#set(keyCopy, { policy, cost, decision: cached, askedAt, expiresAt });
   }
 
@@ -156,20 +145,44 @@ function isCacheable(policy: Policy): boolean {
   return !policy.hasPermits;
 }
 
-function coversCost(denial: CachedDenial, cost: number, isStoreDown: boolean): boolean {
+function coversCost(denial: CachedDenial, cost: number, maxAge: DenialAge): boolean {
   // A smaller cost may be allowed, unless the key is blocked.
   if (cost < denial.cost) return isBlocked(denial.decision);
 
-  // A denial of cost 0 only shows a block. The limits may make a real cost wait longer, so the store must answer.
-  if (denial.cost === 0 && cost > 0) return isStoreDown;
+  // A denial of cost 0 only shows a block. The limits may make a real cost wait longer, so the store should answer.
+  if (denial.cost === 0 && cost > 0) return maxAge === "any age";
   return true;
 }
 
-function isInForce(denial: CachedDenial, now: number, isStoreDown: boolean): boolean {
+function isInForce(denial: CachedDenial, now: number, maxAge: DenialAge): boolean {
   const wasClockSetBack = now < denial.askedAt;
   if (wasClockSetBack || now >= denial.expiresAt) return false;
 
-  return isStoreDown || now < denial.askedAt + FRESH_US;
+  return maxAge === "any age" || now < denial.askedAt + FRESH_US;
+}
+
+function expiryOf({ mayStartBlock, retryAfterMs }: StoreDecision, askedAt: number): number {
+  // If the next denial may start a block, it must reach the store. So this one expires at once, and is cached only to
+  // replace an earlier one.
+  if (mayStartBlock) return askedAt;
+  return askedAt + (retryAfterMs ?? Number.POSITIVE_INFINITY) * 1_000;
+}
+
+/** Whether a denial's own numbers show that no wait can allow a cost. */
+function rulesOutForGood({ limit, retryAfterMs }: Decision, cost: number): boolean {
+  return retryAfterMs === null || (limit > 0 && cost > limit);
+}
+
+function repeatDenial({ decision, askedAt }: CachedDenial, cost: number, now: number): Decision {
+  const { retryAfterMs, resetAfterMs } = decision;
+  const ageMs = Math.floor((now - askedAt) / 1_000);
+  const canRetry = retryAfterMs !== null && !rulesOutForGood(decision, cost);
+  return {
+    ...decision,
+    retryAfterMs: canRetry ? retryAfterMs - ageMs : null,
+    resetAfterMs: Math.max(resetAfterMs - ageMs, 0),
+    source: "cache",
+  };
 }
 
 function sizeOf(generation: Generation): number {

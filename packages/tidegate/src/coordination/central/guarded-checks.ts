@@ -6,6 +6,7 @@ import { OVERLOADED } from "../../errors.ts";
 import { nameOfPart } from "../../ports/parts.ts";
 import type { Operation, Part } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
+import type { DenialAge } from "./denial-cache.ts";
 import { reportLateCharge } from "./fallback/late-takes.ts";
 import { shedOutcome } from "./fallback/uncounted-outcomes.ts";
 import type { GuardContext } from "./guard-context.ts";
@@ -64,12 +65,12 @@ export class GuardedChecks {
     if (check.circuit.isOpen) return this.#decideInOutage(check);
 
     // A peek asks the store for as long as it can, because it must return the numbers of all limits.
-    return check.operation === "check" ? this.#findDenial(check.part, false) : undefined;
+    return check.operation === "check" ? this.#findDenial(check.part, "fresh") : undefined;
   }
 
   /** A peek must return the same as a check, so it uses the cache here too. */
   #decideInOutage({ operation, part, circuit }: RoutedCheck): Decision {
-    const denial = this.#findDenial(part, true);
+    const denial = this.#findDenial(part, "any age");
     return denial ?? this.#context.answers.decide(operation, part, circuit.untilProbeMs);
   }
 
@@ -77,17 +78,16 @@ export class GuardedChecks {
   #decideInOverload({ part }: RoutedCheck): Decision {
     const { denials, clock } = this.#context;
     const now = clock.now();
-    const denial = denials.find(part.policy, part.key, part.cost, now, true);
+    const denial = denials.find(part.policy, part.key, part.cost, now, "any age");
     return denial ?? shedOutcome([part], now).decision;
   }
 
-  /** @param isStoreDown whether the store gives no answer. Older denials then count too. */
-  #findDenial({ policy, key, cost }: Part, isStoreDown: boolean): Decision | undefined {
+  #findDenial({ policy, key, cost }: Part, maxAge: DenialAge): Decision | undefined {
     const { denials, clock } = this.#context;
     // For speed: most checks need not read the clock.
     if (denials.isEmpty) return undefined;
 
-    return denials.find(policy, key, cost, clock.now(), isStoreDown);
+    return denials.find(policy, key, cost, clock.now(), maxAge);
   }
 
   #recordAnswer({ operation, part }: RoutedCheck, decision: Decision, sentAt: number): void {

@@ -1,13 +1,16 @@
 // The credit of one key on one node: the units that the node may allow before the shared store has counted them.
+// Those units are a *debt* until the node sends them to the store as a *payment*. A unit uses credit until it is paid,
+// or until time forgives it. For example, with a credit of 5:
 //
-//   spend() ──► owed ── beginPayment() ──► paying ── the store allows ──► paid
-//                ▲────── the store refuses ───┘
+//                                    used   owed   paying   paid
+//   spend(4)                           4      4       0       0
+//   beginPayment(), and spend(1)       5      1       4       0
+//   then, if the store allows          1      1       0       4
+//         if it refuses                5      5       0       0    the node now denies the key (standing.ts)
+//         if it gives no answer        5      1       0       0    only time frees those four units
 //
-// A unit uses credit until it is paid, or until time forgives it. No more than the credit is ever used, which gives the
-// bounds in docs/design/credit.md. After a refusal, the node denies the key by itself; standing.ts has those rules.
-//
-// A *long* limit, such as 1,000 a day, is different. The store charges each payment even beyond the limit, only the
-// store denies, and the units that it has left cap the credit.
+// Under a *long* limit, such as 1,000 a day, time would need hours to forgive a debt. So the store charges each payment
+// even beyond the limit, and only the store denies. docs/design/credit.md has the reasons and the bounds.
 
 import { raise } from "../../algorithms/dispatch.ts";
 import { freshState } from "../../algorithms/state/key-state.ts";
@@ -16,26 +19,31 @@ import { createDecision } from "../../decisions/create-decision.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
-import { type CreditTerms, computeBaseCredit } from "./credit-terms.ts";
+import {
+  computeBaseCredit,
+  computeEarnedCredit,
+  computeLongCredit,
+  createDenial,
+  estimateUsedInStore,
+} from "./credit-numbers.ts";
+import type { CreditTerms } from "./credit-terms.ts";
 import {
   afterAllowedPayment,
   afterDecidedRequest,
   afterRefusedPayment,
   computeRetryAt,
-  isDenial,
-  isDenied,
-  isLimited,
-  type Limited,
+  exceedsLimit,
+  hasRefusal,
+  isLockedOut,
   resetAt,
   UNKNOWN,
+  type WithRefusal,
 } from "./standing.ts";
 
 /** A payment is due when the debt exceeds this share of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
-/** Under long limits, a key has more than the base credit only for this long after an answer of the store. */
-const RECENT_ANSWER_US = 10_000_000;
 
-/** Each active key has an account, so it is one flat object. Times are microseconds of the steady clock. */
+/** Each active key has an account, so it is one flat object, to save memory. Times are steady microseconds. */
 export class CreditAccount {
   readonly key: string;
   readonly #nodeStartedAt: number;
@@ -49,8 +57,11 @@ export class CreditAccount {
   #used = 0;
   #updatedAt = 0;
 
+  /** The units for the next payment. Time leaves fractions here. */
   #owed = 0;
+  /** The units of the payments in flight. */
   #paying = 0;
+  /** All units that the store has allowed under the present limits. They earn a larger credit. */
   #paid = 0;
 
   constructor(policy: Policy, key: string, terms: CreditTerms, nodeStartedAt: number) {
@@ -73,7 +84,7 @@ export class CreditAccount {
     return policy.identity === this.#policy.identity;
   }
 
-  // The size of the credit
+  // Time, and the size of the credit
 
   /**
    * Brings the account to the present, and to the limits of a request. Returns false while it has a debt under other
@@ -83,10 +94,7 @@ export class CreditAccount {
     this.forgive(now);
 
     if (!this.hasLimitsOf(policy)) {
-      // Under long limits, even a refused payment was charged, and time would need hours to free its credit.
-      const isAllCharged = this.#terms.isLong && this.#owed + this.#paying === 0;
-      if (!isAllCharged && !this.isSettled(now)) return false;
-
+      if (!this.#mayChangeLimits) return false;
       this.#standing = UNKNOWN;
       this.#paid = 0;
     }
@@ -97,6 +105,12 @@ export class CreditAccount {
     return true;
   }
 
+  get #mayChangeLimits(): boolean {
+    // Under long limits, even a refused payment was charged, and time would need hours to free its credit.
+    const isAllCharged = this.#terms.isLong && this.#owed + this.#paying === 0;
+    return isAllCharged || this.isSettled;
+  }
+
   /** Frees the credit that time has forgiven. It forgives nothing during the node's warm-up. */
   forgive(now: number): void {
     const warmAt = this.#nodeStartedAt + this.#terms.warmUpUs;
@@ -105,7 +119,12 @@ export class CreditAccount {
     this.#updatedAt = now;
 
     // A key that is being denied pays in full, so that a flood stays near the limit itself.
-    if (!isDenied(this.#standing, now)) this.#owed = Math.min(this.#owed, this.#used);
+    if (!isLockedOut(this.#standing, now)) this.#owed = Math.min(this.#owed, this.#used);
+  }
+
+  /** Whether the account had no credit in use, no payment in flight and no lockout at its last update. */
+  get isSettled(): boolean {
+    return this.#used + this.#paying === 0 && !isLockedOut(this.#standing, this.#updatedAt);
   }
 
   /** The credit that any key gets without an answer of the store. It grows with the node's uptime. */
@@ -113,24 +132,17 @@ export class CreditAccount {
     return computeBaseCredit(this.#policy, this.#terms, this.#updatedAt - this.#nodeStartedAt);
   }
 
-  /** A key can exceed the base credit, because each paid unit earns it `maxOvershoot` of a unit. */
   #computeCredit(now: number): number {
-    const { isLong, maxCredit } = this.#terms;
-    const baseCredit = this.#baseCredit;
-    const earnedByPaying = Math.min(Math.floor(this.#policy.maxOvershoot * this.#paid), maxCredit);
-    const fullCredit = Math.max(earnedByPaying, baseCredit);
-    if (!isLong) return fullCredit;
-
-    if (this.#standing.kind === "unknown") return baseCredit;
-    const { decision, at } = this.#standing.answer;
-    const isRecent = now < at + RECENT_ANSWER_US;
-    return Math.min(isRecent ? fullCredit : baseCredit, decision.remaining);
+    const earnedCredit = computeEarnedCredit(this.#policy, this.#terms, this.#paid);
+    return this.#terms.isLong
+      ? computeLongCredit(this.#baseCredit, earnedCredit, this.#standing, now)
+      : Math.max(earnedCredit, this.#baseCredit);
   }
 
   // Allowing
 
   hasRoom(cost: number, now: number): boolean {
-    return cost === 0 || (!isDenied(this.#standing, now) && this.#used + cost <= this.#credit);
+    return cost === 0 || (!isLockedOut(this.#standing, now) && this.#used + cost <= this.#credit);
   }
 
   /** Whether a part would fit into the credit, once the debt is paid. */
@@ -138,9 +150,14 @@ export class CreditAccount {
     return this.hasLimitsOf(policy) && cost <= this.#credit;
   }
 
-  spend(cost: number): void {
+  /** Adds a cost to the debt, and returns whether a payment is now due. */
+  spend(cost: number): "payment due" | "not due" {
     this.#used += cost;
     this.#owed += cost;
+
+    // The debt of a single request is never due, because paying it would save no call.
+    const isDue = cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#credit, cost);
+    return isDue ? "payment due" : "not due";
   }
 
   /** The numbers of the decision are an estimate: the store's last ones, plus the debt on this node. */
@@ -148,26 +165,16 @@ export class CreditAccount {
     const { limits } = this.#policy;
     const state = freshState(limits, wallClockUs);
     mapLimits(limits, state, (limit, limitState) => {
-      const usedInStore = this.#estimateUsedInStore(limitState.index);
+      const usedInStore = estimateUsedInStore(
+        this.#policy,
+        limitState.index,
+        this.#standing,
+        this.#updatedAt,
+      );
       const used = Math.ceil(usedInStore + this.#owed + this.#paying);
       raise(limit, limitState, Math.min(used, limit.limit));
     });
     return createDecision(this.#policy, this.key, state, { cost, waitUs: 0, source: "credit" });
-  }
-
-  #estimateUsedInStore(limitIndex: number): number {
-    if (this.#standing.kind === "unknown") return 0;
-
-    // A decision has the numbers of only one limit.
-    const { answer } = this.#standing;
-    const { limitName, limit, remaining, resetAfterMs } = answer.decision;
-    const untilResetUs = resetAt(answer) - this.#updatedAt;
-    if (limitName !== this.#policy.limitNames[limitIndex] || untilResetUs <= 0) return 0;
-
-    // Units come back evenly until the reset, except in a fixed window.
-    const isFixedWindow = this.#policy.limits[limitIndex]?.algorithm === "fixed-window";
-    const shareStillUsed = isFixedWindow ? 1 : untilResetUs / (1_000 * resetAfterMs);
-    return (limit - remaining) * shareStillUsed;
   }
 
   // Denying
@@ -178,28 +185,21 @@ export class CreditAccount {
    */
   findDenial(cost: number, now: number, isStoreDown: boolean): Decision | undefined {
     const standing = this.#standing;
-    if (!isLimited(standing) || cost === 0 || cost > this.#credit) return undefined;
-    if (!isDenied(standing, now) && !this.#awaitsPayment(standing, cost, now)) return undefined;
+    if (!hasRefusal(standing) || cost === 0 || cost > this.#credit) return undefined;
+    if (!isLockedOut(standing, now) && !this.#awaitsPayment(standing, cost, now)) return undefined;
 
     const isStale = now >= standing.answer.at + this.#terms.freshUs;
     if (isStale && !isStoreDown) return undefined;
 
     const retryAt = computeRetryAt(standing, this.#terms, this.#creditFreeAt(cost));
-    return {
-      ...standing.refusal,
-      remaining: 0,
-      retryAfterMs: this.#policy.shadow ? 0 : Math.ceil((retryAt - now) / 1_000),
-      resetAfterMs: Math.ceil((resetAt(standing.answer) - now) / 1_000),
-      nearLimit: true,
-      source: "credit",
-    };
+    return createDenial(this.#policy, standing, retryAt, now);
   }
 
   /** Records that a request got the denial. The key stays denied until the time to retry in it. */
   recordDenial(cost: number): void {
     const standing = this.#standing;
-    if (isLimited(standing)) {
-      standing.deniedUntil = computeRetryAt(standing, this.#terms, this.#creditFreeAt(cost));
+    if (hasRefusal(standing)) {
+      standing.lockedOutUntil = computeRetryAt(standing, this.#terms, this.#creditFreeAt(cost));
     }
   }
 
@@ -207,7 +207,7 @@ export class CreditAccount {
    * A contested key without credit waits for its payment. Otherwise, a distant node would send all requests of a round
    * trip to the store, and they would take the units that the payments of other nodes need.
    */
-  #awaitsPayment({ contestedUntil, answer }: Limited, cost: number, now: number): boolean {
+  #awaitsPayment({ contestedUntil, answer }: WithRefusal, cost: number, now: number): boolean {
     if (this.#paying === 0) return false;
     return now < Math.min(contestedUntil, resetAt(answer), this.#creditFreeAt(cost));
   }
@@ -220,11 +220,6 @@ export class CreditAccount {
 
   // Paying
 
-  /** Call it after spend(). The debt of a single request is never due, because paying it would save no call. */
-  isPaymentDueAfter(cost: number): boolean {
-    return cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#credit, cost);
-  }
-
   /** Whether the debt is more than a node may keep from the store for hours. It must then be paid, even if not due. */
   get needsFlush(): boolean {
     return this.#terms.isLong && this.#owed > this.#baseCredit;
@@ -236,7 +231,7 @@ export class CreditAccount {
 
   isBackingOff(now: number): boolean {
     const standing = this.#standing;
-    return standing.kind === "refused" && now < standing.payAt && isDenied(standing, now);
+    return standing.kind === "refused" && now < standing.payAt && isLockedOut(standing, now);
   }
 
   /** Returns the units to pay now; 0 if there is no debt. */
@@ -249,13 +244,16 @@ export class CreditAccount {
     return units;
   }
 
-  /** @param decision undefined if the store gave none. It may have taken the units, so they are not sent again. */
-  endPayment(units: number, decision: Decision | undefined, now: number): void {
+  /** Ends a payment that got no answer. The store may have taken the units, so they are not sent again. */
+  abandonPayment(units: number): void {
     this.#paying -= units;
-    if (decision === undefined) return;
+  }
+
+  endPayment(units: number, decision: Decision, now: number): void {
+    this.#paying -= units;
 
     const answer = { decision, at: now };
-    if (!isDenial(decision)) {
+    if (!exceedsLimit(decision)) {
       this.#freeCredit(units);
       this.#paid += units;
       this.#standing = afterAllowedPayment(this.#standing, answer);
@@ -281,15 +279,15 @@ export class CreditAccount {
 
   // The store's other answers
 
-  /** Records the store's decision on a request. The part's cost is the units that the store has taken for good. */
-  observe({ policy, cost }: Part, decision: Decision, now: number): void {
+  /** Records the store's decision on a request. If it allows, `earningUnits` count as paid. */
+  recordDecision(policy: Policy, decision: Decision, earningUnits: number, now: number): void {
     if (decision.source !== "store" || !this.hasLimitsOf(policy) || this.isRefused) return;
 
     // Only long limits keep a denial. Without it, the key would get the base credit right afterwards.
-    const isAllowed = !isDenial(decision);
+    const isAllowed = !exceedsLimit(decision);
     if (!isAllowed && !this.#terms.isLong) return;
 
-    if (isAllowed) this.#paid += cost;
+    if (isAllowed) this.#paid += earningUnits;
     // The caller's key may be a slice that keeps a long string alive, so the answer gets the account's own.
     const answer = { decision: { ...decision, key: this.key }, at: now };
     this.#standing = afterDecidedRequest(this.#standing, answer);
@@ -303,10 +301,5 @@ export class CreditAccount {
   /** Whether the store's last answer still improves the numbers of the account's decisions. */
   hasUsefulAnswer(now: number): boolean {
     return this.#standing.kind !== "unknown" && now < resetAt(this.#standing.answer);
-  }
-
-  /** Whether no credit is in use, no payment is in flight and no denial is in force. Call forgive() first. */
-  isSettled(now: number): boolean {
-    return this.#used + this.#paying === 0 && !isDenied(this.#standing, now);
   }
 }

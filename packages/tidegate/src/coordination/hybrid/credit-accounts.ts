@@ -86,8 +86,8 @@ export class CreditAccounts {
 
   /** Allows a cost on credit, and plans its payment. */
   spend(account: CreditAccount, cost: number): void {
-    account.spend(cost);
-    if (account.isPaymentDueAfter(cost)) this.#payments.payLater(account);
+    const debt = account.spend(cost);
+    if (debt === "payment due") this.#payments.payLater(account);
     if (account.needsFlush) this.#payments.flushLater(account);
 
     this.#lostSavings.countCredit(account.policy);
@@ -138,7 +138,7 @@ export class CreditAccounts {
   #sweepAccount(name: string, account: CreditAccount, now: number): void {
     account.forgive(now);
 
-    if (account.isSettled(now)) {
+    if (account.isSettled) {
       if (this.#isFull || !account.hasUsefulAnswer(now)) this.#remove(name, account);
     } else if (this.#isFull && account.terms.isLong) {
       // Under a long limit, time would need hours to forgive this debt, and no new key would get credit meanwhile.

@@ -14,11 +14,13 @@ export const USEFUL_CREDIT = 5;
 /** Limits are long if they need more than this to refill. */
 const LONG_US = 60_000_000;
 
-/** The usual values of the terms with the same names. */
+/** The terms with these names have these values, unless a short window or a large cluster changes them. */
 const INTERVAL_MS = 100;
 const BACKOFF_US = 900_000;
 const FRESH_US = 2_000_000;
-/** With `minCredit`, a larger cluster stretches those times, so that it calls the store as often as this many nodes. */
+/** A backoff must be short beside the limit's window, or a key would stay denied after its units are back. */
+const MAX_BACKOFF_SHARE = 0.25;
+/** With `minCredit`, a larger cluster stretches its times, so that it calls the store as often as this many nodes. */
 const USUAL_NODES = 5;
 
 /** The terms follow from a policy and the number of nodes. */
@@ -64,9 +66,9 @@ function createTerms(policy: Policy, nodes: number): CreditTerms {
   const isLong = refillUs > LONG_US;
   const hasWarmUp = isLong && maxCredit > 0;
 
-  // The backoff must be short beside the limit's window, or a key would stay denied after its units are back.
   const shortestWindowUs = Math.min(...policy.limits.map(({ windowUs }) => windowUs));
-  const backoffUs = Math.min(BACKOFF_US, shortestWindowUs / 4);
+  const backoffUs = Math.min(BACKOFF_US, MAX_BACKOFF_SHARE * shortestWindowUs);
+  // With 20 nodes, each pays every 400 ms instead of 100. Only the backoff after a first refusal is not stretched.
   const stretch = policy.minCredit > 0 ? Math.max(nodes / USUAL_NODES, 1) : 1;
 
   return {
@@ -80,19 +82,4 @@ function createTerms(policy: Policy, nodes: number): CreditTerms {
     longBackoffUs: Math.min(stretch * backoffUs, shortestWindowUs),
     freshUs: stretch * FRESH_US,
   };
-}
-
-/**
- * Returns the base credit: the units that a node allows any key without an answer of the store.
- *
- * A process that ends may take its debts with it, so the next one must not begin with the whole credit. It earns
- * credit at the rate at which time forgives debts. Under short limits, it starts with a few units. Under long limits,
- * it starts with none and stops at five, because the other nodes may not see these units for hours.
- */
-export function computeBaseCredit(policy: Policy, terms: CreditTerms, uptimeUs: number): number {
-  const earned = terms.forgivenPerUs * uptimeUs;
-  const units = terms.isLong
-    ? Math.min(earned, USEFUL_CREDIT)
-    : Math.max(earned, USEFUL_CREDIT, policy.minCredit);
-  return Math.min(Math.floor(units), terms.maxCredit);
 }

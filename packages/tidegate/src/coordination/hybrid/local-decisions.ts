@@ -44,7 +44,8 @@ export class LocalDecisions {
       return store.route(part).isOpen ? undefined : store.checkNow(part);
     }
 
-    const [verdict] = this.#judge([part]);
+    const now = this.#beginRequest(1);
+    const verdict = this.#consultAccount(part, now);
     return verdict === undefined ? undefined : this.#commit(verdict);
   }
 
@@ -52,10 +53,14 @@ export class LocalDecisions {
   take(parts: readonly Part[]): Outcome | undefined {
     if (!this.canUseCreditOrWarn(parts)) return undefined;
 
+    const now = this.#beginRequest(parts.length);
+    const verdicts = parts.map((part) => this.#consultAccount(part, now));
+
     // One denial is enough to deny the list, but allowing it takes a verdict on every part.
-    const verdicts = this.#judge(parts);
-    if (verdicts.some(isEnforcedDenial)) return this.#denyList(parts, verdicts);
-    return verdicts.length === parts.length ? this.#allowList(verdicts) : undefined;
+    if (verdicts.some(isEnforcedDenial)) return this.#denyList(verdicts);
+    return verdicts.every((verdict) => verdict !== undefined)
+      ? this.#allowList(verdicts)
+      : undefined;
   }
 
   /** Returns the denial that a check would get, without recording it. */
@@ -85,28 +90,28 @@ export class LocalDecisions {
     return parts.every((part) => this.hasCreditOrWarn(part.policy) && !needsStore(part, parts));
   }
 
-  /** Returns verdicts in the order of the parts, and leaves out the parts that only the store can decide. */
-  #judge(parts: readonly Part[]): Verdict[] {
+  /** Drops a few idle accounts, and keeps the node's heartbeat going. Returns the time of the request. */
+  #beginRequest(keyCount: number): number {
     const { store, clock, accounts } = this.#context;
     const now = clock.steady();
-    accounts.sweep(parts.length, now);
+    accounts.sweep(keyCount, now);
     store.nodes.wake();
+    return now;
+  }
 
-    const verdicts: Verdict[] = [];
-    for (const part of parts) {
-      const account = accounts.openUpToDate(part, now);
-      if (account === undefined) continue;
+  /** Opens a part's account, and returns its verdict; undefined if only the store can decide. */
+  #consultAccount(part: Part, now: number): Verdict | undefined {
+    const { store, accounts } = this.#context;
+    const account = accounts.openUpToDate(part, now);
+    if (account === undefined) return undefined;
 
-      // Credit is divided among the nodes and must be paid back, so it needs their number and a reachable store.
-      const { isUnreachable } = store.route(part);
-      const canLend = store.nodes.isCertain(part.policy, now) && !isUnreachable;
+    // Credit is divided among the nodes and must be paid back, so it needs their number and a reachable store.
+    const { isUnreachable } = store.route(part);
+    const canLend = store.nodes.isCertain(part.policy, now) && !isUnreachable;
 
-      const denial = account.findDenial(part.cost, now, isUnreachable);
-      if (denial !== undefined || (canLend && account.hasRoom(part.cost, now))) {
-        verdicts.push({ part, account, denial });
-      }
-    }
-    return verdicts;
+    const denial = account.findDenial(part.cost, now, isUnreachable);
+    const canDecide = denial !== undefined || (canLend && account.hasRoom(part.cost, now));
+    return canDecide ? { part, account, denial } : undefined;
   }
 
   #commit({ part: { cost }, account, denial }: Verdict): Decision {
@@ -121,12 +126,10 @@ export class LocalDecisions {
   }
 
   /** A denied list spends nothing, so only its denied parts get a decision. */
-  #denyList(parts: readonly Part[], verdicts: readonly Verdict[]): Outcome {
-    const verdictsByPart = new Map(verdicts.map((verdict) => [verdict.part, verdict]));
-    const decisions = parts.map((part) => {
-      const verdict = verdictsByPart.get(part);
-      return verdict?.denial === undefined ? undefined : this.#commit(verdict);
-    });
+  #denyList(verdicts: readonly (Verdict | undefined)[]): Outcome {
+    const decisions = verdicts.map((verdict) =>
+      verdict?.denial === undefined ? undefined : this.#commit(verdict),
+    );
     return uncountedOutcome(decisions, this.#context.clock.now());
   }
 
@@ -160,6 +163,6 @@ function needsStore(part: Part, parts: readonly Part[]): boolean {
   return !isKeyCharged;
 }
 
-function isEnforcedDenial({ denial }: Verdict): boolean {
-  return denial?.allowed === false;
+function isEnforcedDenial(verdict: Verdict | undefined): boolean {
+  return verdict?.denial?.allowed === false;
 }

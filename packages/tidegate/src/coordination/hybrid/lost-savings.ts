@@ -5,6 +5,8 @@
 //   limits    its limits give a node no credit          reported at once
 //   calls     the store must see each of its calls      reported at once
 //   traffic   its keys keep running out of credit       measured for half an hour
+//
+// Each warning begins with 'Policy api is "hybrid", but saves', and its reason continues that sentence.
 
 import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
 import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
@@ -94,8 +96,12 @@ export class LostSavings {
     const ageUs = this.#context.clock.steady() - sample.startedAt;
     const isComplete = ageUs >= SAMPLE_US && sample.requests >= SAMPLE_REQUESTS;
     if (!isComplete) return;
-    this.#samples.delete(policy.name);
 
+    this.#samples.delete(policy.name);
+    this.#reportIfLow(policy, terms, sample, ageUs);
+  }
+
+  #reportIfLow(policy: Policy, terms: CreditTerms, sample: Sample, ageUs: number): void {
     const saving = Math.max(1 - sample.storeUpdates / sample.requests, 0);
     if (saving >= MIN_SAVING) return;
 

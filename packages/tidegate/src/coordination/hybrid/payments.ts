@@ -12,7 +12,7 @@ import { BACKGROUND, waitAtMost } from "../../ports/timer.ts";
 import type { GuardedStore } from "../central/guarded-store.ts";
 import type { CreditAccount } from "./credit-account.ts";
 import type { LostSavings } from "./lost-savings.ts";
-import { isDenial } from "./standing.ts";
+import { exceedsLimit } from "./standing.ts";
 
 const FLUSH_MS = 1_000;
 /** A batch may be sent early, along with another call, once it is this old. */
@@ -154,9 +154,12 @@ export class Payments {
     } catch {
       // The circuit breaker reports the failure.
     }
-    account.endPayment(cost, decision, clock.steady());
 
-    const wasAccepted = decision !== undefined && !isDenial(decision);
+    const endedAt = clock.steady();
+    if (decision === undefined) account.abandonPayment(cost);
+    else account.endPayment(cost, decision, endedAt);
+
+    const wasAccepted = decision !== undefined && !exceedsLimit(decision);
     if (wasAccepted && !this.#isClosed) this.#lostSavings.countStoreUpdate(policy, terms);
   }
 }

@@ -45,7 +45,7 @@ export class SlowStoreFallback {
         store.background.recheckIfDue(part, circuit);
       } else if (outcome.decision.allowed && part.cost > 0) {
         const isDebt = this.#tryAddDebt(part);
-        if (!isDebt) store.background.charge(part, circuit);
+        if (!isDebt) store.background.report(part, circuit);
       }
     }
     return outcome;

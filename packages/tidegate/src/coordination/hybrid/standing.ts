@@ -13,6 +13,7 @@
 //   refused            The node denies the key, and pays again after a backoff. Success after 2 s skips "contested".
 //   contested          Nodes compete for the key's units. When its credit runs out, it is denied until it has paid.
 //
+// Each denial by the node names a time to retry, and the key is *locked out* until then: it may not spend credit.
 // Times are microseconds of the steady clock.
 
 import type { Decision } from "../../decisions/decision.ts";
@@ -27,11 +28,11 @@ interface Answer {
   readonly at: number;
 }
 
-type Standing =
-  { readonly kind: "unknown" } | { readonly kind: "known"; readonly answer: Answer } | Limited;
+export type Standing =
+  { readonly kind: "unknown" } | { readonly kind: "known"; readonly answer: Answer } | WithRefusal;
 
 /** The standings in which a node denies requests by itself. */
-export interface Limited {
+export interface WithRefusal {
   readonly kind: "refused" | "contested";
   /** The store's latest answer of any kind. */
   readonly answer: Answer;
@@ -41,16 +42,16 @@ export interface Limited {
   /** The end of the backoff. */
   readonly payAt: number;
   /** The time to retry in the key's last denial. For speed, each denial updates it in place. */
-  deniedUntil: number;
+  lockedOutUntil: number;
 }
 
 export const UNKNOWN: Standing = { kind: "unknown" };
 
 export function afterAllowedPayment(before: Standing, answer: Answer): Standing {
-  const isContested = isLimited(before) && answer.at < before.contestedUntil;
+  const isContested = hasRefusal(before) && answer.at < before.contestedUntil;
   if (!isContested) return { kind: "known", answer };
 
-  return { ...before, kind: "contested", answer, payAt: answer.at, deniedUntil: answer.at };
+  return { ...before, kind: "contested", answer, payAt: answer.at, lockedOutUntil: answer.at };
 }
 
 /** @param creditFreeAt when time will have freed one unit of the key's credit. */
@@ -64,57 +65,59 @@ export function afterRefusedPayment(
   // If only reservations hold the units, the refusal does not show that other nodes compete for them.
   const contestedUntil = refusal.onlyHeld ? now : Math.min(now + CONTESTED_US, resetAt(answer));
   const backoffUs = before.kind === "refused" ? terms.longBackoffUs : terms.backoffUs;
+  const payAt = now + backoffUs;
 
-  const refused: Limited = {
-    kind: "refused",
-    answer,
-    refusal,
-    contestedUntil,
-    payAt: now + backoffUs,
-    deniedUntil: now,
-  };
-  refused.deniedUntil = computeRetryAt(refused, terms, creditFreeAt);
-
+  const retryAt = Math.max(estimateRetryAt({ answer, refusal, payAt }, terms, creditFreeAt), now);
   // A caller may be waiting for the time in an earlier denial. Only a further request may postpone that.
-  if (isLimited(before) && now < before.deniedUntil) {
-    refused.deniedUntil = Math.min(refused.deniedUntil, before.deniedUntil);
-  }
-  return refused;
+  const isCallerWaiting = hasRefusal(before) && isLockedOut(before, now);
+  const lockedOutUntil = isCallerWaiting ? Math.min(retryAt, before.lockedOutUntil) : retryAt;
+
+  return { kind: "refused", answer, refusal, contestedUntil, payAt, lockedOutUntil };
 }
 
 /** The store has decided a request instead of a payment. That brings newer numbers, but ends no contest. */
 export function afterDecidedRequest(before: Standing, answer: Answer): Standing {
-  return isLimited(before) ? { ...before, answer } : { kind: "known", answer };
+  return hasRefusal(before) ? { ...before, answer } : { kind: "known", answer };
 }
 
 /**
- * Returns when a denied caller should retry. The store's own wait is not enough, since other nodes may pay their debts
- * first. So the caller also waits until its cost fits into the credit, unless the whole limit is free earlier.
+ * Returns when a denied caller should retry. That is never before the end of the present lockout.
  * @param creditFreeAt when time will have freed the credit for the caller's cost.
  */
 export function computeRetryAt(
-  standing: Limited,
+  standing: WithRefusal,
   terms: CreditTerms,
   creditFreeAt: number,
 ): number {
-  const { answer, refusal, payAt, deniedUntil } = standing;
-  const storeRetryAt = answer.at + 1_000 * (answer.decision.retryAfterMs ?? 0);
-  // The next payment needs up to one interval to be sent, and gets another for its answer.
-  const nextAnswerAt = payAt + 2 * 1_000 * terms.intervalMs;
-
-  // Units that reservations hold may come back at any time, so the next answer may already allow the key.
-  const retryAt = refusal.onlyHeld
-    ? nextAnswerAt
-    : Math.max(storeRetryAt, nextAnswerAt, creditFreeAt + 1);
-  return Math.max(Math.min(retryAt, resetAt(answer)), deniedUntil);
+  return Math.max(estimateRetryAt(standing, terms, creditFreeAt), standing.lockedOutUntil);
 }
 
-export function isLimited(standing: Standing): standing is Limited {
+/**
+ * The store's own wait is not enough, since other nodes may pay their debts first. So a caller waits for the latest of
+ * three events. For example, the store has the units in 0.4 s, the next payment has its answer in 1.1 s, and the credit
+ * is free in 2 s. The caller then waits 2 s, unless the whole limit is free earlier.
+ */
+function estimateRetryAt(
+  { answer, refusal, payAt }: Pick<WithRefusal, "answer" | "refusal" | "payAt">,
+  terms: CreditTerms,
+  creditFreeAt: number,
+): number {
+  // The next payment needs up to one interval to be sent, and gets another for its answer.
+  const nextAnswerAt = payAt + 2 * 1_000 * terms.intervalMs;
+  // Units that reservations hold may come back at any time, so the next answer may already allow the key.
+  if (refusal.onlyHeld) return Math.min(nextAnswerAt, resetAt(answer));
+
+  const storeRetryAt = answer.at + 1_000 * (answer.decision.retryAfterMs ?? 0);
+  const latest = Math.max(storeRetryAt, nextAnswerAt, creditFreeAt + 1);
+  return Math.min(latest, resetAt(answer));
+}
+
+export function hasRefusal(standing: Standing): standing is WithRefusal {
   return standing.kind === "refused" || standing.kind === "contested";
 }
 
-export function isDenied(standing: Standing, now: number): boolean {
-  return isLimited(standing) && now < standing.deniedUntil;
+export function isLockedOut(standing: Standing, now: number): boolean {
+  return hasRefusal(standing) && now < standing.lockedOutUntil;
 }
 
 /** Returns when the whole limit is free again. */
@@ -123,6 +126,6 @@ export function resetAt({ decision, at }: Answer): number {
 }
 
 /** Whether the limit denies the request, even if shadow mode lets it pass. */
-export function isDenial({ allowed, shadow }: Decision): boolean {
+export function exceedsLimit({ allowed, shadow }: Decision): boolean {
   return !allowed || shadow;
 }

@@ -7,26 +7,28 @@
 import type { Decision } from "../../decisions/decision.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
 import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { CreditAccount } from "./credit-account.ts";
 import type { CreditContext, LocalDecisions } from "./local-decisions.ts";
 import { SlowStoreFallback } from "./slow-store-fallback.ts";
-import { isDenial } from "./standing.ts";
+import { exceedsLimit } from "./standing.ts";
 
 export class StoreDecisions {
   readonly #context: CreditContext;
   readonly #local: LocalDecisions;
-  readonly #store: SlowStoreFallback;
+  /** Passes requests on to the store, unless that is too slow to answer in time. */
+  readonly #storeOrFallback: SlowStoreFallback;
 
   constructor(context: CreditContext, local: LocalDecisions) {
     this.#context = context;
     this.#local = local;
-    this.#store = new SlowStoreFallback(context, local);
+    this.#storeOrFallback = new SlowStoreFallback(context, local);
   }
 
   /** Decides a check whose policy gives no credit. */
   checkWithoutCredit(part: Part): Awaitable<Decision> {
     // The key may still have a debt from a plan that did give credit.
     this.#context.accounts.payNow(part);
-    return this.#store.check(part);
+    return this.#storeOrFallback.check(part);
   }
 
   /** Decides a check that its key's credit does not cover at present. */
@@ -35,10 +37,10 @@ export class StoreDecisions {
     const wasShortOfCredit = this.#isShortOfCredit(part);
 
     const payment = accounts.payNow(part, { wantsCredit: true });
-    const [decision] = await Promise.all([this.#store.check(part), payment]);
+    const [decision] = await Promise.all([this.#storeOrFallback.check(part), payment]);
 
     if (wasShortOfCredit) this.#countLostSaving(part, decision);
-    accounts.open(part)?.observe(part, decision, clock.steady());
+    accounts.open(part)?.recordDecision(part.policy, decision, part.cost, clock.steady());
     if (decision.allowed) return decision;
 
     // The payment may have taken the store's last units. It has then freed credit, which this request can use.
@@ -63,30 +65,46 @@ export class StoreDecisions {
   /** Decides a take of any kind, and makes no second attempt on credit. */
   async take(take: TakeCommand): Promise<Outcome> {
     const { accounts, clock } = this.#context;
-    // Only the store keeps records and permits, so credit is of no use to a take that needs one.
-    const wantsCredit = !take.record && !take.permit;
+    const wantsCredit = !isReservation(take);
 
     const payments = take.parts.map((part) => accounts.payNow(part, { wantsCredit }));
-    const [outcome] = await Promise.all([this.#store.take(take), ...payments]);
+    const [outcome] = await Promise.all([this.#storeOrFallback.take(take), ...payments]);
     accounts.sweep(take.parts.length, clock.steady());
 
-    // Charged units earn credit. But a recorded answer may be a replay, and held units may come back.
-    const earnsCredit = wantsCredit && outcome.decision.allowed;
+    return { ...outcome, decisions: this.#updateAccounts(take, outcome) };
+  }
 
-    const decisions = take.parts.map((part, index) => {
+  /** Records the store's answer in the account of each part, and returns the parts' decisions for the caller. */
+  #updateAccounts(take: TakeCommand, outcome: Outcome): Outcome["decisions"] {
+    const { accounts, clock } = this.#context;
+    const wantsCredit = !isReservation(take);
+
+    const decisions: (Decision | undefined)[] = [];
+    for (const [index, part] of take.parts.entries()) {
       const decision = outcome.decisions[index];
       const account = this.#local.hasCreditOrWarn(part.policy) ? accounts.open(part) : undefined;
-      if (decision === undefined || account === undefined) return decision;
+      if (decision === undefined || account === undefined) {
+        decisions.push(decision);
+        continue;
+      }
 
-      account.observe(earnsCredit ? part : { ...part, cost: 0 }, decision, clock.steady());
-      if (decision.allowed || !wantsCredit) return decision;
+      // Charged units earn credit. But those of a denied take do not, and reserved units may come back.
+      const earningUnits = wantsCredit && outcome.decision.allowed ? part.cost : 0;
+      account.recordDecision(part.policy, decision, earningUnits, clock.steady());
 
       // After a refused payment, this node denies the key for longer than the store does. Report the longer wait.
-      const localDenial = this.#local.peekDenial(part);
-      if (localDenial !== undefined) accounts.recordDenial(account, part.cost);
-      return localDenial ?? decision;
-    });
-    return { ...outcome, decisions };
+      const localDenial =
+        wantsCredit && !decision.allowed ? this.#denyLocally(part, account) : undefined;
+      decisions.push(localDenial ?? decision);
+    }
+    return decisions;
+  }
+
+  /** Returns the account's own denial, if it has one, and records that the caller gets it. */
+  #denyLocally(part: Part, account: CreditAccount): Decision | undefined {
+    const denial = this.#local.peekDenial(part);
+    if (denial !== undefined) this.#context.accounts.recordDenial(account, part.cost);
+    return denial;
   }
 
   /** Whether a part needs the store because its key has too little credit, and not because of a start or an outage. */
@@ -99,10 +117,15 @@ export class StoreDecisions {
 
   /** Counts a request that more credit would have kept away from the store, for the warning about low savings. */
   #countLostSaving(part: Part, decision: Decision): void {
-    if (decision.source !== "store" || isDenial(decision)) return;
+    if (decision.source !== "store" || exceedsLimit(decision)) return;
 
     const { accounts, lostSavings } = this.#context;
     const hasAccount = accounts.find(part) !== undefined;
     lostSavings.countStoreDecision(part.policy, accounts.termsOf(part.policy), { hasAccount });
   }
+}
+
+/** Only the store can keep the record of a take, or the permit of a concurrency limit. Credit is of no use to those. */
+function isReservation({ record, permit }: TakeCommand): boolean {
+  return Boolean(record || permit);
 }

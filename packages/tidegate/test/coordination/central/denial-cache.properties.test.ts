@@ -80,7 +80,13 @@ test("gives the same answers as a model without a size limit", async () => {
         now += step.passMs * 1_000;
         const askedAt = step.kind === "add" ? now - step.flightMs * 1_000 : now;
         if (step.kind === "find") {
-          const found = cache.find(policy, step.key, step.cost, now, step.down);
+          const found = cache.find(
+            policy,
+            step.key,
+            step.cost,
+            now,
+            step.down ? "any age" : "fresh",
+          );
           assert.equal(found?.retryAfterMs, retryOf(history, step, now));
           assert.ok(found === undefined || (found.key === step.key && !found.allowed));
           continue;
@@ -110,7 +116,13 @@ test("a small cache drops denials, and never contradicts the model", async () =>
           const policy = POLICIES[step.policy]!;
           now += step.passMs * 1_000;
           if (step.kind === "find") {
-            const found = cache.find(policy, step.key, step.cost, now, step.down);
+            const found = cache.find(
+              policy,
+              step.key,
+              step.cost,
+              now,
+              step.down ? "any age" : "fresh",
+            );
             if (found !== undefined) assert.equal(found.retryAfterMs, retryOf(history, step, now));
           } else {
             // Nothing is in flight, so a dropped entry can be forgotten completely.

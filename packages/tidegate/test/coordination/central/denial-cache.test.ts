@@ -24,46 +24,46 @@ function createKnowing(retryAfterMs: number | null = 60_000): DenialCache {
 
 test("applies to the denied cost and larger ones, only for its key and policy", () => {
   const cache = createKnowing();
-  const find = (key: string, cost: number) => cache.find(policy, key, cost, NOW, false);
+  const find = (key: string, cost: number) => cache.find(policy, key, cost, NOW, "fresh");
   for (const cost of [3, 4, 10]) assert.equal(find("k", cost)?.allowed, false, `${cost}`);
   for (const cost of [1, 2]) assert.equal(find("k", cost), undefined, `${cost}`);
   assert.equal(find("l", 3), undefined);
   const other = createPolicy("other", { limits });
-  assert.equal(cache.find(other, "k", 3, NOW, false), undefined);
+  assert.equal(cache.find(other, "k", 3, NOW, "fresh"), undefined);
 });
 
 test("returns the same decision with the remaining times, rounded so that none ends early", () => {
   const cache = createKnowing();
   const denial = denialOf(policy, "k", 60_000, { remaining: 2, source: "cache" });
-  assert.deepEqual(cache.find(policy, "k", 3, NOW, false), denial);
-  const later = cache.find(policy, "k", 3, NOW + 500 * MS + 1, false);
+  assert.deepEqual(cache.find(policy, "k", 3, NOW, "fresh"), denial);
+  const later = cache.find(policy, "k", 3, NOW + 500 * MS + 1, "fresh");
   assert.deepEqual(later, { ...denial, retryAfterMs: 59_500, resetAfterMs: 59_500 });
 });
 
 test("a denial is valid for 0.9 s while the store answers, and for its whole time otherwise", () => {
   const cache = createKnowing();
   const isKnown = (ms: number, down: boolean) => {
-    return cache.find(policy, "k", 3, NOW + ms * MS, down) !== undefined;
+    return cache.find(policy, "k", 3, NOW + ms * MS, down ? "any age" : "fresh") !== undefined;
   };
   assert.deepEqual([isKnown(899.999, false), isKnown(900, false)], [true, false]);
   assert.deepEqual([isKnown(900, true), isKnown(59_999.999, true)], [true, true]);
   assert.equal(isKnown(60_000, true), false);
   const short = createKnowing(200);
-  const shortly = (ms: number) => short.find(policy, "k", 3, NOW + ms * MS, false) !== undefined;
+  const shortly = (ms: number) => short.find(policy, "k", 3, NOW + ms * MS, "fresh") !== undefined;
   assert.deepEqual([shortly(199.999), shortly(200)], [true, false], "never past its retry time");
 });
 
 test("a permanent denial stays permanent while the store is unavailable", () => {
   const cache = createKnowing(null);
-  assert.equal(cache.find(policy, "k", 3, NOW + 800 * MS, false)?.retryAfterMs, null);
-  assert.equal(cache.find(policy, "k", 3, NOW + 3_600_000 * MS, true)?.retryAfterMs, null);
-  assert.equal(cache.find(policy, "k", 3, NOW + 900 * MS, false), undefined);
+  assert.equal(cache.find(policy, "k", 3, NOW + 800 * MS, "fresh")?.retryAfterMs, null);
+  assert.equal(cache.find(policy, "k", 3, NOW + 3_600_000 * MS, "any age")?.retryAfterMs, null);
+  assert.equal(cache.find(policy, "k", 3, NOW + 900 * MS, "fresh"), undefined);
 });
 
 test("a cost above the limit is never allowed, even after a denial of a smaller one", () => {
   const cache = createKnowing();
-  assert.equal(cache.find(policy, "k", 10, NOW, false)?.retryAfterMs, 60_000);
-  assert.equal(cache.find(policy, "k", 11, NOW, false)?.retryAfterMs, null);
+  assert.equal(cache.find(policy, "k", 10, NOW, "fresh")?.retryAfterMs, 60_000);
+  assert.equal(cache.find(policy, "k", 11, NOW, "fresh")?.retryAfterMs, null);
 });
 
 test("trap 6: a permanent denial never shows the numbers of a limit with room for the cost", () => {
@@ -75,10 +75,10 @@ test("trap 6: a permanent denial never shows the numbers of a limit with room fo
   });
   const cache = new DenialCache();
   cache.add(two, "k", 1, denialOf(two, "k", 60_000, { limitName: "hour", limit: 100 }), NOW);
-  assert.equal(cache.find(two, "k", 5, NOW, false)?.retryAfterMs, 60_000);
+  assert.equal(cache.find(two, "k", 5, NOW, "fresh")?.retryAfterMs, 60_000);
   // "second" can never allow this cost, and the cache has no state of it.
-  assert.equal(cache.find(two, "k", 6, NOW, false), undefined);
-  assert.equal(cache.find(two, "k", 101, NOW, false)?.retryAfterMs, null, "nor does hour");
+  assert.equal(cache.find(two, "k", 6, NOW, "fresh"), undefined);
+  assert.equal(cache.find(two, "k", 101, NOW, "fresh")?.retryAfterMs, null, "nor does hour");
 });
 
 test("allowed requests, shadow decisions and permits are not cached", () => {
@@ -96,34 +96,50 @@ test("allowed requests, shadow decisions and permits are not cached", () => {
 test("trap 6: a changed limit is another policy, without cached denials", () => {
   const cache = createKnowing();
   const raised = createApi({ limits: [fixedWindow({ limit: 20, window: "1h" })] });
-  assert.equal(cache.find(raised, "k", 3, NOW, true), undefined);
-  assert.equal(cache.find(createApi(), "k", 3, NOW, true), undefined, "also where it is alike");
+  assert.equal(cache.find(raised, "k", 3, NOW, "any age"), undefined);
+  assert.equal(
+    cache.find(createApi(), "k", 3, NOW, "any age"),
+    undefined,
+    "also where it is alike",
+  );
   cache.add(raised, "k", 5, denialOf(raised, "k", 100), NOW);
-  assert.equal(cache.find(policy, "k", 5, NOW, true), undefined, "one policy of a name at a time");
-  assert.notEqual(cache.find(raised, "k", 5, NOW, true), undefined);
+  assert.equal(
+    cache.find(policy, "k", 5, NOW, "any age"),
+    undefined,
+    "one policy of a name at a time",
+  );
+  assert.notEqual(cache.find(raised, "k", 5, NOW, "any age"), undefined);
 });
 
 test("a dropped key is forgotten, and so are late answers to earlier requests", () => {
   const cache = createKnowing();
   cache.drop(policy, "k", NOW + 10 * MS);
-  assert.equal(cache.find(policy, "k", 3, NOW + 10 * MS, true), undefined);
+  assert.equal(cache.find(policy, "k", 3, NOW + 10 * MS, "any age"), undefined);
   const add = (askedMs: number) => {
     cache.add(policy, "k", 3, denialOf(policy, "k", 60_000), NOW + askedMs * MS);
-    return cache.find(policy, "k", 3, NOW + 20 * MS, true) !== undefined;
+    return cache.find(policy, "k", 3, NOW + 20 * MS, "any age") !== undefined;
   };
   assert.deepEqual([add(0), add(10), add(10.001)], [false, false, true]);
   cache.drop(policy, "l", NOW);
-  assert.equal(cache.find(policy, "k", 3, NOW + 20 * MS, true) !== undefined, true, "not others");
+  assert.equal(
+    cache.find(policy, "k", 3, NOW + 20 * MS, "any age") !== undefined,
+    true,
+    "not others",
+  );
 });
 
 test("after a clock step back the cache is empty, and caches new denials", () => {
   const cache = createKnowing();
-  assert.equal(cache.find(policy, "k", 3, NOW - 1, true), undefined);
+  assert.equal(cache.find(policy, "k", 3, NOW - 1, "any age"), undefined);
   cache.drop(policy, "k", NOW);
   const earlier = NOW - 3_600_000 * MS;
   cache.add(policy, "k", 3, denialOf(policy, "k", 60_000), earlier);
-  assert.equal(cache.find(policy, "k", 3, earlier, true)?.retryAfterMs, 60_000);
-  assert.equal(cache.find(policy, "k", 3, NOW, true), undefined, "stepped forward: it is over");
+  assert.equal(cache.find(policy, "k", 3, earlier, "any age")?.retryAfterMs, 60_000);
+  assert.equal(
+    cache.find(policy, "k", 3, NOW, "any age"),
+    undefined,
+    "stepped forward: it is over",
+  );
 });
 
 test("trap 8: at most the latest 20,000 denials are cached", () => {
@@ -135,8 +151,8 @@ test("trap 8: at most the latest 20,000 denials are cached", () => {
     if (index % 1_000 === 0) assert.ok(cache.size <= 20_000, `${cache.size}`);
   }
   assert.ok(cache.size <= 20_000 && cache.size >= 10_000, `${cache.size}`);
-  assert.notEqual(cache.find(policy, "k99998", 1, NOW, false), undefined);
-  assert.equal(cache.find(policy, "k1", 1, NOW, false), undefined);
+  assert.notEqual(cache.find(policy, "k99998", 1, NOW, "fresh"), undefined);
+  assert.equal(cache.find(policy, "k1", 1, NOW, "fresh"), undefined);
 });
 
 test("trap 8: a key that is denied repeatedly takes one entry, and all policies share a bound", () => {
@@ -157,6 +173,6 @@ test("trap 8: a key that is denied repeatedly takes one entry, and all policies 
 test("changes of other keys, such as refunds, push no denial out and take no room", () => {
   const cache = createKnowing();
   for (let key = 0; key < 30_000; key += 1) cache.drop(policy, `${key}`, NOW + key * MS);
-  assert.equal(cache.find(policy, "k", 3, NOW + 30_000 * MS, true)?.allowed, false);
+  assert.equal(cache.find(policy, "k", 3, NOW + 30_000 * MS, "any age")?.allowed, false);
   assert.equal(cache.size, 1);
 });

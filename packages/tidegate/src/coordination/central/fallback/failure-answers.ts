@@ -46,12 +46,17 @@ export class FailureAnswers {
   /** Like decide(), for a take. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
-    const decisions = take.parts.map((part) => this.#decideWithoutCharge(part, retryMs));
+
+    // First decide the parts that need no count, without charging anything. Memory fills the gaps afterwards.
+    const decisions = take.parts.map((part) =>
+      needsCount(part) ? undefined : this.decide("peek", part, retryMs),
+    );
 
     const isAnyCounted = take.parts.some(({ policy }) => countsInMemory(policy));
     if (!isAnyCounted) return uncountedOutcome(decisions, now);
 
     if (decisions.some((decision) => decision?.allowed === false)) {
+      // The take is already denied, so memory is charged only if denials count too.
       if (take.chargeDenied) this.#counts.run(take, decisions);
       return uncountedOutcome(decisions, now);
     }
@@ -62,8 +67,10 @@ export class FailureAnswers {
     return { ...outcome, receipts };
   }
 
-  /** Gives memory the first look at a change, also outside an outage. Returns undefined if the store must get it. */
-  changeBeforeStore(command: ChangeCommand): Outcome | undefined {
+  // Changes. The two try methods return undefined if memory has changed nothing, and the command is still to be done.
+
+  /** Refunds, settles or extends units that were taken in memory. The store has never seen them, even if it is back. */
+  tryChangeOwnUnits(command: ChangeCommand): Outcome | undefined {
     if (!partsOf(command).some(({ policy }) => countsInMemory(policy))) return undefined;
 
     switch (command.kind) {
@@ -71,18 +78,14 @@ export class FailureAnswers {
         return command.receipt?.isFallback ? this.#counts.run(command) : undefined;
       case "settle":
       case "extend":
-        return this.#changeReservation(command);
-      case "block":
-        // Both get the block, so that it holds on this node even if the store is down.
-        this.#counts.run(command);
-        return undefined;
+        return this.#tryChangeReservation(command);
       default:
         return undefined;
     }
   }
 
   /** Makes a change that the store has failed to make. Only "local" does so, for refunds and resets of a whole key. */
-  changeInsteadOfStore(command: ChangeCommand): Outcome | undefined {
+  tryChangeInOutage(command: ChangeCommand): Outcome | undefined {
     // A refund gives back the latest units, instead of those of a particular take.
     const isRefund = command.kind === "give" && command.takenAt === Number.POSITIVE_INFINITY;
     const isWholeReset = command.kind === "reset" && command.only === undefined;
@@ -91,20 +94,14 @@ export class FailureAnswers {
     return command.part.policy.onStoreFailure === "local" ? this.#counts.run(command) : undefined;
   }
 
-  /** Repeats in memory a reset or an unblock that the store has made. */
-  reset(command: Extract<Command, { kind: "reset" | "unblock" }>): void {
+  /** Applies a command to memory in addition to the store, so that its effect holds during an outage. */
+  mirror(command: Extract<Command, { kind: "block" | "unblock" | "reset" }>): void {
     if (countsInMemory(command.part.policy)) this.#counts.run(command);
   }
 
   /** Receives a decision that the store was asked for at `askedAt`. If it allows the key, a block in memory ends. */
   observe(policy: Policy, key: string, { allowed, shadow }: Decision, askedAt: number): void {
     if (allowed && !shadow && countsInMemory(policy)) this.#counts.liftBlock(policy, key, askedAt);
-  }
-
-  /** Returns undefined if the decision depends on the count in memory. */
-  #decideWithoutCharge(part: Part, retryMs: number): Decision | undefined {
-    if (!countsInMemory(part.policy)) return this.#fixedAnswer(part, retryMs);
-    return isNever(part.policy, part.cost) ? this.#counts.decide("peek", part) : undefined;
   }
 
   #fixedAnswer({ policy, key, cost }: Part, retryMs = 0): Decision {
@@ -114,14 +111,19 @@ export class FailureAnswers {
       : createFailOpen(policy, key, cost, now);
   }
 
-  /** Returns undefined unless the reservation was made in memory. */
-  #changeReservation(command: HeldCommand): Outcome | undefined {
+  /** Only an attempt shows whether the reservation was made in memory. */
+  #tryChangeReservation(command: HeldCommand): Outcome | undefined {
     const fixedAnswers = command.parts.map(({ policy, key }) =>
       countsInMemory(policy) ? undefined : this.#fixedAnswer({ policy, key, cost: 0 }),
     );
     const outcome = this.#counts.run(command, fixedAnswers);
     return outcome.done ? outcome : undefined;
   }
+}
+
+/** Whether the answer depends on the count in memory. A cost above the limit itself is denied at any count. */
+function needsCount({ policy, cost }: Part): boolean {
+  return countsInMemory(policy) && !isNever(policy, cost);
 }
 
 /** The fallback for a call that only the store can answer. */

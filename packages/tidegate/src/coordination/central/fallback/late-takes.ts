@@ -1,14 +1,17 @@
-// Ends the reservations that a shared store may have granted after their timeout. Their caller got the fallback's
-// answer instead, and so will never release the units or permits that the store holds for it.
+// Cleans up after a take that the shared store has not answered in time. A take is the command that charges a request,
+// and it may leave a *reservation* in the store: held units, or the permit of a concurrency limit. Its caller has got
+// the fallback's answer instead, and so will never end that reservation with a settlement.
 //
-// A reservation is made by a take command, and ended by a settlement. If the take's answer arrives late, it is settled
-// at once. If the answer never arrives, LateTakes tries to settle it once a second, until the store is back.
+//   send() ──► timeout: giveUp() ──► the answer arrives after all: receiveLateAnswer() settles at once
+//                     └────────────► no answer: a settlement is tried once a second, until the store is back
 
-import type { Decision } from "../../../decisions/decision.ts";
+import { type Decision, withCrossed } from "../../../decisions/decision.ts";
+import { OVERLOADED, POSTPONED } from "../../../errors.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
-import type { HeldCommand, TakeCommand } from "../../../ports/store.ts";
+import type { HeldCommand, Outcome, TakeCommand } from "../../../ports/store.ts";
 import { type InternalTelemetry, reportCrossed } from "../../../ports/telemetry.ts";
-import { BACKGROUND, type Timer } from "../../../ports/timer.ts";
+import { BACKGROUND } from "../../../ports/timer.ts";
+import type { GuardContext } from "../guard-context.ts";
 
 const RETRY_MS = 1_000;
 /** More takes than can be in flight when a connection is lost. */
@@ -16,29 +19,70 @@ const MAX_TAKES = 5_000;
 
 type SendSettlement = (command: HeldCommand) => Promise<unknown>;
 
+/** A take with its progress. Only LateTakes changes the two flags, which begin as false. */
+export interface TrackedTake {
+  readonly take: TakeCommand;
+  /** Whether the store may have run it. */
+  mayHaveRun: boolean;
+  /** Whether its caller got a denial in place of the store's answer. */
+  wasDenied: boolean;
+}
+
 export class LateTakes {
-  /** The takes without an answer, each with a function that cancels its next try. */
+  /** The reservations without an answer, each with a function that cancels the next try to settle it. */
   readonly #unanswered = new Map<TakeCommand, () => void>();
-  readonly #timer: Timer;
-  readonly #send: SendSettlement;
+  readonly #context: GuardContext;
+  readonly #sendSettlement: SendSettlement;
 
-  constructor(timer: Timer, send: SendSettlement) {
-    this.#timer = timer;
-    this.#send = send;
+  /** @param sendSettlement must have a timeout, and reject while the store is down. */
+  constructor(context: GuardContext, sendSettlement: SendSettlement) {
+    this.#context = context;
+    this.#sendSettlement = sendSettlement;
   }
 
-  /** Records a take that got no answer. Unless it is deleted, all its units are given back. */
-  add(take: TakeCommand): void {
-    if (!isAbandoned(take) || this.#unanswered.size >= MAX_TAKES) return;
+  send(tracked: TrackedTake): Outcome | Promise<Outcome> {
+    const { take } = tracked;
+    tracked.mayHaveRun = true;
+    const outcome = this.#context.store.run(take);
 
-    this.#settleLater(take, ttlUsOf(take) / 1_000);
+    const isReservation = take.record || take.permit;
+    if (isReservation && outcome instanceof Promise) {
+      // A busy store may turn the take away without running it, either before or after its timeout.
+      outcome.catch((error) => {
+        if (error !== OVERLOADED && error !== POSTPONED) return;
+        tracked.mayHaveRun = false;
+        this.#cancelSettlement(take);
+      });
+    }
+    return outcome;
   }
 
-  /** Call it when the store has answered a take after all. */
-  delete(take: TakeCommand): void {
-    const cancelNextTry = this.#unanswered.get(take);
-    cancelNextTry?.();
-    this.#unanswered.delete(take);
+  /** Records that the caller got `fallback` as its answer. Unless the store still answers, all units are given back. */
+  giveUp(tracked: TrackedTake, fallback: Outcome): void {
+    const { take, mayHaveRun } = tracked;
+    tracked.wasDenied = !fallback.decision.allowed;
+
+    const canUseTimers = this.#context.isAttached() && !this.#context.store.isServerless;
+    if (mayHaveRun && isAbandoned(take) && canUseTimers && this.#unanswered.size < MAX_TAKES) {
+      this.#settleLater(take, ttlUsOf(take) / 1_000);
+    }
+  }
+
+  /** The store's answer shows whether it has charged anything that must be reported and settled. */
+  receiveLateAnswer(tracked: TrackedTake, { decision, decisions, receipts }: Outcome): void {
+    const { store, telemetry } = this.#context;
+    this.#cancelSettlement(tracked.take);
+    for (const partDecision of decisions) reportCrossed(telemetry, partDecision ?? {});
+
+    const hasCharged = receipts.some((receipt) => receipt !== undefined && receipt.cost > 0);
+    if (!hasCharged) return;
+    reportLateCharge(telemetry, withCrossed(decision));
+
+    const settlement = settlementOfLateTake(tracked);
+    if (settlement !== undefined) {
+      // If this fails, the units return with time, and the permits when their ttl ends.
+      Promise.resolve(store.run(settlement)).catch(() => undefined);
+    }
   }
 
   stop(): void {
@@ -49,22 +93,28 @@ export class LateTakes {
   /** @param leftMs the time until the reservation expires by itself. */
   #settleLater(take: TakeCommand, leftMs: number): void {
     const trySettle = async () => {
-      const outcome = await this.#send(buildSettlement(take, { used: 0 })).catch(() => undefined);
+      const settlement = buildSettlement(take, { used: 0 });
+      const outcome = await this.#sendSettlement(settlement).catch(() => undefined);
 
-      const wasStillUnanswered = this.#unanswered.delete(take);
-      if (outcome === undefined && wasStillUnanswered && leftMs > RETRY_MS) {
-        this.#settleLater(take, leftMs - RETRY_MS);
-      }
+      // Meanwhile, the take may have got its answer, or the limiter may have closed.
+      if (!this.#unanswered.has(take)) return;
+
+      const isFinished = outcome !== undefined || leftMs <= RETRY_MS;
+      if (isFinished) this.#unanswered.delete(take);
+      else this.#settleLater(take, leftMs - RETRY_MS);
     };
-    this.#unanswered.set(take, this.#timer.after(RETRY_MS, trySettle, BACKGROUND));
+    this.#unanswered.set(take, this.#context.timer.after(RETRY_MS, trySettle, BACKGROUND));
+  }
+
+  #cancelSettlement(take: TakeCommand): void {
+    const cancelNextTry = this.#unanswered.get(take);
+    cancelNextTry?.();
+    this.#unanswered.delete(take);
   }
 }
 
 /** Returns the command that ends a take that the store has allowed too late; undefined if it needs none. */
-export function settlementOfLateTake(
-  take: TakeCommand,
-  { wasDenied }: { readonly wasDenied: boolean },
-): HeldCommand | undefined {
+function settlementOfLateTake({ take, wasDenied }: TrackedTake): HeldCommand | undefined {
   if (wasDenied) {
     // The caller has done no work, so all units go back.
     return isAbandoned(take) ? buildSettlement(take, { used: 0 }) : undefined;
@@ -83,14 +133,15 @@ export function reportLateCharge(
   telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
 }
 
-/** If the caller chose the id of a take, a retry with that id may still get the answer. Any other take is abandoned. */
+/** Whether nobody can end a take's reservation. If the caller chose its id, a retry may still get the answer. */
 function isAbandoned(take: TakeCommand): boolean {
-  return take.record?.fresh === true || holdsAbandonedPermit(take);
+  const hasGeneratedId = take.record?.fresh === true;
+  return hasGeneratedId || holdsAbandonedPermit(take);
 }
 
-/** Whether a take asks for the permit of a concurrency limit, and its caller will never repeat it. */
 function holdsAbandonedPermit({ isOnce, permit, parts }: TakeCommand): boolean {
-  return isOnce === true && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
+  const isNeverRetried = isOnce === true;
+  return isNeverRetried && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
 }
 
 /** Without a record, the reservation is a permit, which expires after the window of its limit. */

@@ -20,7 +20,7 @@ interface DividedOptions extends StoreContext {
 
 interface Registration {
   /** Announces the policy to the store. */
-  readonly announcer: LiveNodes;
+  readonly liveNodes: LiveNodes;
   readonly count: NodeCount;
 }
 
@@ -29,9 +29,9 @@ export class DividedPolicies {
   readonly #node: ProcessNode;
   readonly #isDown: IsDown;
   /** Announces the process as a node. */
-  readonly #processAnnouncer: LiveNodes;
+  readonly #asProcess: LiveNodes;
   /** Announces this limiter as a further node, if that is needed. */
-  #limiterAnnouncer: LiveNodes | undefined;
+  #asFurtherNode: LiveNodes | undefined;
   /** By policy name. A policy's units, such as "api/tokens", share the entry "api". */
   readonly #registrations = new Map<string, Registration>();
   /** The counts of only the "hybrid" policies, by name, the oldest first. */
@@ -42,9 +42,8 @@ export class DividedPolicies {
     this.#node = node;
     this.#isDown = isDown;
 
-    this.#processAnnouncer =
-      node.liveNodes.get(options.store) ?? this.#createAnnouncer(node.member);
-    node.liveNodes.set(options.store, this.#processAnnouncer);
+    this.#asProcess = node.liveNodes.get(options.store) ?? this.#createLiveNodes(node.member);
+    node.liveNodes.set(options.store, this.#asProcess);
   }
 
   /** Returns the number of nodes that have a policy, at the last count. */
@@ -65,8 +64,8 @@ export class DividedPolicies {
 
   /** Call it for each request. With some stores, a node without requests stops its announcements. */
   wake(): void {
-    this.#processAnnouncer.wake(this.#isDown);
-    this.#limiterAnnouncer?.wake(this.#isDown);
+    this.#asProcess.wake(this.#isDown);
+    this.#asFurtherNode?.wake(this.#isDown);
   }
 
   /** Adds or replaces a policy. */
@@ -84,17 +83,17 @@ export class DividedPolicies {
 
     // Join before leaving, so that a replaced policy keeps its count.
     const replaced = this.#registrations.get(name);
-    const announcer = isHybrid ? this.#claimCredit(name) : this.#processAnnouncer;
-    const count = announcer.join(name, expectedNodes, this.#isDown);
-    this.#registrations.set(name, { announcer, count });
-    replaced?.announcer.leave(name, this.#isDown);
+    const liveNodes = isHybrid ? this.#claimCredit(name) : this.#asProcess;
+    const count = liveNodes.join(name, expectedNodes, this.#isDown);
+    this.#registrations.set(name, { liveNodes, count });
+    replaced?.liveNodes.leave(name, this.#isDown);
 
     if (isHybrid) this.#hybridCounts.set(name, count);
     else this.#hybridCounts.delete(name);
   }
 
   delete(name: string): void {
-    this.#registrations.get(name)?.announcer.leave(name, this.#isDown);
+    this.#registrations.get(name)?.liveNodes.leave(name, this.#isDown);
     this.#registrations.delete(name);
     this.#hybridCounts.delete(name);
 
@@ -113,17 +112,17 @@ export class DividedPolicies {
     return registration?.count;
   }
 
-  /** The first limiter with a "hybrid" policy gets the credit of the process. Returns the announcer to use. */
+  /** The first limiter with a "hybrid" policy gets the credit of the process. Any other is a further node. */
   #claimCredit(name: string): LiveNodes {
     const { creditHolders } = this.#node;
     if (!creditHolders.has(name)) creditHolders.set(name, this);
-    if (creditHolders.get(name) === this) return this.#processAnnouncer;
+    if (creditHolders.get(name) === this) return this.#asProcess;
 
-    this.#limiterAnnouncer ??= this.#createAnnouncer({ policies: new Map() });
-    return this.#limiterAnnouncer;
+    this.#asFurtherNode ??= this.#createLiveNodes({ policies: new Map() });
+    return this.#asFurtherNode;
   }
 
-  #createAnnouncer(member: Member): LiveNodes {
+  #createLiveNodes(member: Member): LiveNodes {
     const { store, timer, scheduler, random, clock } = this.#options;
     const steadyClock = { now: clock.steady.bind(clock) };
     return new LiveNodes({ store, timer, scheduler, random, member, clock: steadyClock });

@@ -1,6 +1,9 @@
 // Counts the nodes that have each policy, by heartbeats. About once a second, a node *announces* itself to the shared
 // store with its *roster*: the names of its policies. The store answers with the rosters of all nodes that have done so
 // recently. While the store is down, the last counts stay in use.
+//
+//   resting ── wake() ──► announce ──► the answer, or none ──► wait for the rest of a second ──► announce ──► …
+//      ▲───── the last policy leaves, or the node is idle ─────────┘
 
 import type { Random } from "../../../ports/random.ts";
 import type { RemoteStore, RosterCounts } from "../../../ports/shared-store.ts";
@@ -34,13 +37,23 @@ interface LiveNodesOptions extends Timing {
 /** Whether a limiter finds the store unreachable. Announcements are then skipped. */
 export type IsDown = () => boolean;
 
+/** The state of the node when it began an announcement. */
+interface Round {
+  readonly askedAt: number;
+  /** A policy that joins later is not in this roster, so the answer is not about it. */
+  readonly counts: ReadonlyMap<string, NodeCount>;
+}
+
+type NodesByPolicy = Map<string, number>;
+
+/** Announces a node over one connection to the store. */
 export class LiveNodes {
   readonly #options: LiveNodesOptions;
   /** By policy name. */
   readonly #counts = new Map<string, NodeCount>();
   /** The highest count at the last answer. A new policy starts with it, because it may be added during an outage. */
   #highestCount = 1;
-  /** Calls of join() without a leave(). */
+  /** Calls of join() without a leave(). `member.policies` counts those of the node's other connections too. */
   #joins = 0;
   /** Several limiters share this object. The one with the latest request has the best view of the store. */
   #isDown: IsDown | undefined;
@@ -48,8 +61,8 @@ export class LiveNodes {
   /** A node rests while it has no policy, or has been idle for long. */
   #state: "announcing" | "resting" = "resting";
   #idleAnnouncements = 0;
-  #cancelNext: (() => void) | undefined;
-  #latestAnnouncement: TimedCall<RosterCounts> | undefined;
+  /** Cancels the present step of the loop: the wait for the next announcement, or for an answer. */
+  #cancelStep: (() => void) | undefined;
 
   constructor(options: LiveNodesOptions) {
     this.#options = options;
@@ -102,9 +115,7 @@ export class LiveNodes {
   #stop(isDown: IsDown): void {
     const { member, store } = this.#options;
     this.#state = "resting";
-    this.#cancelNext?.();
-    this.#latestAnnouncement?.end(new Error("the limiter was closed"));
-    this.#latestAnnouncement = undefined;
+    this.#cancelStep?.();
 
     const isUsedElsewhere = member.policies.size > 0;
     if (isUsedElsewhere || isDown()) return;
@@ -116,29 +127,33 @@ export class LiveNodes {
   /** Waits for a microtask, so that the first announcement has all policies of a new limiter. */
   #announceSoon(): void {
     let isCancelled = false;
-    this.#cancelNext = () => {
+    this.#cancelStep = () => {
       isCancelled = true;
     };
     void Promise.resolve().then(() => (isCancelled ? undefined : this.#announce()));
   }
 
-  async #announce(): Promise<void> {
+  #announce(): void {
+    const round = { askedAt: this.#options.clock.now(), counts: new Map(this.#counts) };
+    if (this.#isDown?.()) this.#endRound(round, undefined);
+    else void this.#awaitAnswer(round, this.#send());
+  }
+
+  async #awaitAnswer(round: Round, announcement: TimedCall<RosterCounts>): Promise<void> {
+    let isCancelled = false;
+    this.#cancelStep = () => {
+      isCancelled = true;
+      announcement.end(new Error("the limiter was closed"));
+    };
+
+    const answer = await announcement.answer.then(sumByPolicy).catch(() => undefined);
+    if (!isCancelled) this.#endRound(round, answer);
+  }
+
+  /** @param answer undefined if the announcement was skipped or has failed. */
+  #endRound(round: Round, answer: NodesByPolicy | undefined): void {
     const { store, clock } = this.#options;
-    const askedAt = clock.now();
-    // A policy that joins while the call is in flight is not in this roster, so the answer is not about it.
-    const announced = new Map(this.#counts);
-
-    const announcement = this.#isDown?.() ? undefined : this.#send();
-    this.#latestAnnouncement = announcement;
-
-    let answer: NodesByPolicy | undefined;
-    if (announcement !== undefined) {
-      answer = await announcement.answer.then(sumByPolicy).catch(() => undefined);
-    }
-    const hasStopped = this.#latestAnnouncement !== announcement;
-    if (hasStopped) return;
-
-    this.#updateCounts(announced, answer, askedAt);
+    this.#updateCounts(round, answer);
 
     this.#idleAnnouncements += 1;
     if (store.restsWhenIdle && this.#idleAnnouncements >= MAX_IDLE_ANNOUNCEMENTS) {
@@ -148,7 +163,7 @@ export class LiveNodes {
 
     // An answer ages from the time of its request, so the interval begins there too. Otherwise, the answers of a busy
     // store would expire before the next ones arrive. "hybrid" would then give no credit, and keep that store busy.
-    const elapsedMs = answer === undefined ? 0 : (clock.now() - askedAt) / 1_000;
+    const elapsedMs = answer === undefined ? 0 : (clock.now() - round.askedAt) / 1_000;
     this.#announceLater(elapsedMs);
   }
 
@@ -160,11 +175,7 @@ export class LiveNodes {
     );
   }
 
-  #updateCounts(
-    counts: ReadonlyMap<string, NodeCount>,
-    answer: NodesByPolicy | undefined,
-    askedAt: number,
-  ): void {
+  #updateCounts({ counts, askedAt }: Round, answer: NodesByPolicy | undefined): void {
     let highest = 1;
     for (const [policy, count] of counts) {
       const nodes = answer?.get(policy);
@@ -181,11 +192,9 @@ export class LiveNodes {
     const { timer, random } = this.#options;
     const jitter = MIN_JITTER + (1 - MIN_JITTER) * random.next();
     const delayMs = Math.max(Math.ceil(ANNOUNCE_MS * jitter - elapsedMs), 1);
-    this.#cancelNext = timer.after(delayMs, () => void this.#announce(), BACKGROUND);
+    this.#cancelStep = timer.after(delayMs, () => this.#announce(), BACKGROUND);
   }
 }
-
-type NodesByPolicy = Map<string, number>;
 
 /** For example, 3 nodes with "api:login" and 2 with "api" make 5 for "api" and 3 for "login". */
 function sumByPolicy(rosters: RosterCounts): NodesByPolicy {

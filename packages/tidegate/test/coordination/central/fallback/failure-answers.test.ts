@@ -314,32 +314,32 @@ test("units taken in memory are refunded, settled, released and extended there, 
   const take = { kind: "take", parts: [share] } as const;
   const taken = answers.take({ ...take, receiptUs: 1e9 }, 300);
   const give = { kind: "give", part: share, takenAt: taken.at } as const;
-  const given = answers.changeBeforeStore({
+  const given = answers.tryChangeOwnUnits({
     ...give,
     receipt: structuredClone(taken.receipts[0]!),
   });
   assert.deepEqual([given?.done, given?.decision.source], [true, "fallback"]);
-  assert.equal(answers.changeBeforeStore(give), undefined, "a refund is of what the store took");
+  assert.equal(answers.tryChangeOwnUnits(give), undefined, "a refund is of what the store took");
   const { isFallback: _, ...ofStore } = taken.receipts[0]!;
-  assert.equal(answers.changeBeforeStore({ ...give, receipt: ofStore }), undefined);
+  assert.equal(answers.tryChangeOwnUnits({ ...give, receipt: ofStore }), undefined);
   answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
-  const settled = answers.changeBeforeStore({
+  const settled = answers.tryChangeOwnUnits({
     kind: "settle",
     parts: [{ ...share, used: 1 }],
     id: "r",
   });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
   assert.equal(
-    answers.changeBeforeStore({ kind: "settle", parts: [share], id: "unknown" }),
+    answers.tryChangeOwnUnits({ kind: "settle", parts: [share], id: "unknown" }),
     undefined,
   );
   const job = policyOf("share", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
   answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
-  assert.equal(answers.changeBeforeStore({ kind: "extend", parts: [held], id: "p" })?.done, true);
-  assert.equal(answers.changeBeforeStore({ kind: "settle", parts: [held], id: "q" }), undefined);
-  assert.equal(answers.changeBeforeStore({ kind: "settle", parts: [held], id: "p" })?.done, true);
-  assert.equal(answers.changeBeforeStore({ kind: "settle", parts: [held], id: "p" }), undefined);
+  assert.equal(answers.tryChangeOwnUnits({ kind: "extend", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [held], id: "q" }), undefined);
+  assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [held], id: "p" }), undefined);
 });
 
 test("policies that do not count in memory leave later calls to the store", () => {
@@ -347,9 +347,9 @@ test("policies that do not count in memory leave later calls to the store", () =
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const one = part(onStoreFailure, 1);
     answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: 1e9 } }, 300);
-    assert.equal(answers.changeBeforeStore({ kind: "settle", parts: [one], id: "r" }), undefined);
-    assert.equal(answers.changeBeforeStore({ kind: "settle", parts: [one], id: "p" }), undefined);
-    assert.equal(answers.changeBeforeStore({ kind: "give", part: one, takenAt: 1 }), undefined);
+    assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "r" }), undefined);
+    assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "p" }), undefined);
+    assert.equal(answers.tryChangeOwnUnits({ kind: "give", part: one, takenAt: 1 }), undefined);
   }
 });
 
@@ -381,6 +381,6 @@ test("reset clears a key in memory", () => {
   const { answers } = createAnswers(2);
   const share = policyOf("share");
   answers.decide("check", { policy: share, key: "k", cost: 5 }, 300);
-  answers.reset({ kind: "reset", part: { policy: share, key: "k", cost: 0 } });
+  answers.mirror({ kind: "reset", part: { policy: share, key: "k", cost: 0 } });
   assert.equal(answers.decide("check", { policy: share, key: "k", cost: 5 }, 300).allowed, true);
 });
