@@ -3,6 +3,9 @@
 //
 // Failures are collected for a moment before they are reported. The store's own error may arrive after the timeout, and
 // it explains more. Or the circuit may open, and then reports the failure itself.
+//
+// One outage must not fill the log. So a circuit waits ten seconds between reports, and leaves out a reason that it has
+// already given on opening, or that another circuit of the store has just reported.
 
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
