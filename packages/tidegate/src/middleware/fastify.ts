@@ -172,39 +172,28 @@ function rejectUseAsHook(app: object): void {
 /**
  * Fastify runs the hooks of an instance before those of a route, so they cannot see the user whom a route
  * authenticates. This appends `limit` to the hooks of each route instead.
+ *
+ * That misses unknown paths, which have no route, and the routes that were added before the plugin had loaded. For
+ * their requests, a hook of the instance is the fallback.
  */
 function addAfterRouteHooks(
   app: FastifyInstance,
   { hook, limit, warn }: { hook: "preValidation" | "preHandler"; limit: Hook; warn: Warn },
 ): void {
   // After reply.callNotFound(), Fastify runs the "preHandler" hooks of the instance again.
-  const wasSeen = Symbol("this plugin has seen the request");
-  const limitOnce: Hook = (request, reply, done) => {
-    if (wasSeen in request) {
-      done();
-      return;
-    }
-    Reflect.set(request, wasSeen, true);
-    limit(request, reply, done);
-  };
+  const limitOnce = oncePerRequest(limit);
+  const hasOwnLimit = appendToLaterRoutes(app, hook, limitOnce);
 
-  const hasLimit = Symbol("the route has the hook of this plugin");
-  app.addHook("onRoute", (route) => {
-    // Routes may share their list of hooks and their config, so both are copied.
-    const hooks = [route[hook] ?? [], limitOnce].flat();
-    Object.assign(route, { [hook]: hooks, config: { ...route.config, [hasLimit]: true } });
-  });
-
-  // Unknown paths have no route, and "onRoute" misses the routes that were added before the plugin had loaded.
   const configOf = createConfigReader();
-  app.addHook(hook as "preHandler", (request, reply, done) => {
+  const fallback: Hook = (request, reply, done) => {
     const config = configOf(request);
-    if (hasLimit in Object(config)) {
+    if (hasOwnLimit(config)) {
       done();
       return;
     }
 
-    if (!request.is404 && config?.tidegate !== false) {
+    const isLimitedRoute = !request.is404 && config?.tidegate !== false;
+    if (isLimitedRoute) {
       const message =
         `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${hook} hooks run ` +
         "after the limit, which therefore cannot see a user whom they authenticate. Write " +
@@ -212,7 +201,36 @@ function addAfterRouteHooks(
       reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", message);
     }
     limitOnce(request, reply, done);
+  };
+  app.addHook(hook as "preHandler", fallback);
+}
+
+/** Returns a hook that does nothing if it has seen the request before. */
+function oncePerRequest(hook: Hook): Hook {
+  const wasSeen = Symbol("this plugin has seen the request");
+  return (request, reply, done) => {
+    if (wasSeen in request) {
+      done();
+      return;
+    }
+    Reflect.set(request, wasSeen, true);
+    hook(request, reply, done);
+  };
+}
+
+/** Appends a hook to each route that is added from now on. Returns a test whether a route has received it. */
+function appendToLaterRoutes(
+  app: FastifyInstance,
+  phase: "preValidation" | "preHandler",
+  hook: Hook,
+): (config: RouteConfig | undefined) => boolean {
+  const hasHook = Symbol("the route has the hook of this plugin");
+  app.addHook("onRoute", (route) => {
+    // Routes may share their list of hooks and their config, so both are copied.
+    const hooks = [route[phase] ?? [], hook].flat();
+    Object.assign(route, { [phase]: hooks, config: { ...route.config, [hasHook]: true } });
   });
+  return (config) => hasHook in Object(config);
 }
 
 type RouteConfig = FastifyRequest["routeOptions"]["config"];

@@ -151,27 +151,10 @@ export class RateLimitModule {
     validateOptions("forRootAsync", options, ["imports", "inject", "useFactory", "globalGuard"]);
     const { imports = [], inject = [], useFactory, globalGuard = true } = options;
 
-    const limitsProvider: FactoryProvider = {
-      provide: LIMITS,
-      inject: [ModulesContainer, ApplicationConfig, ...inject],
-      async useFactory(modules, config: ApplicationConfig, ...injected) {
-        // Nest tries the first filter last. As an APP_FILTER, this one would hide those of the application.
-        config.addGlobalFilter(new PageFilter());
-
-        const defaults = await useFactory(...injected);
-        const controllers = findControllers(modules);
-        return {
-          ...createLimits(defaults, controllers),
-          // Only at this point has the application added its own global guards, which may include ours.
-          onApplicationBootstrap() {
-            if (globalGuard || config.getGlobalGuards().some(isRateLimitGuard)) return;
-            reportMissingGuards(controllers, isRateLimitGuard, defaults.onWarning ?? emitWarning);
-          },
-        };
-      },
-    };
-
-    const providers: Provider[] = [limitsProvider, RateLimitGuard];
+    const providers: Provider[] = [
+      provideLimits({ inject, useFactory, globalGuard }),
+      RateLimitGuard,
+    ];
     if (validateFlag("globalGuard", globalGuard)) {
       providers.push({ provide: APP_GUARD, useExisting: RateLimitGuard });
     }
@@ -219,7 +202,41 @@ function isRateLimitGuard(guard: unknown): boolean {
   return guard === RateLimitGuard || instance instanceof RateLimitGuard;
 }
 
-/** Creates the provider LIMITS, which applies the module's options or those of a route's `@RateLimit()`. */
+/** Defines the provider LIMITS. `useFactory` and `inject` are the application's, and return the module's options. */
+function provideLimits({
+  inject,
+  useFactory,
+  globalGuard,
+}: Required<
+  Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> & GuardPlacement
+>): FactoryProvider {
+  async function create(
+    modules: ModulesContainer,
+    config: ApplicationConfig,
+    ...injected: unknown[]
+  ) {
+    // Nest tries the first filter last. As an APP_FILTER, this one would hide those of the application.
+    config.addGlobalFilter(new PageFilter());
+
+    const defaults = await useFactory(...injected);
+    const controllers = findControllers(modules);
+
+    // Only at bootstrap has the application added its own global guards, which may include ours.
+    function onApplicationBootstrap(): void {
+      if (globalGuard || config.getGlobalGuards().some(isRateLimitGuard)) return;
+      reportMissingGuards(controllers, isRateLimitGuard, defaults.onWarning ?? emitWarning);
+    }
+    return { ...createLimits(defaults, controllers), onApplicationBootstrap };
+  }
+
+  return {
+    provide: LIMITS,
+    inject: [ModulesContainer, ApplicationConfig, ...inject],
+    useFactory: create,
+  };
+}
+
+/** Creates the object behind LIMITS. It applies the module's options or those of a route's `@RateLimit()`. */
 function createLimits(defaults: ModuleOptions, controllers: Controllers): CanActivate {
   const limitFor = createRoutes(defaults, createRouteLimit);
   const reflector = new Reflector();

@@ -1,4 +1,4 @@
-// The interface between the shared logic of all middlewares (guard.ts) and one framework, such as Express.
+// The interface between the shared logic of all middlewares (guard.ts, decider.ts) and one framework, such as Express.
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { Exchange } from "./exchange.ts";

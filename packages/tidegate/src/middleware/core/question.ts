@@ -25,24 +25,31 @@ export interface Question {
  * Evaluates the options `cost`, `plan` and `limits` for an incoming request, and returns the question for one policy.
  * @param known includes the cost if the caller has evaluated it already.
  */
-export async function resolveQuestion<Request>(
-  request: Request,
+export async function questionFromOptions<Request>(
+  incoming: Request,
   known: { readonly policy: string; readonly key: string; readonly cost: Cost | undefined },
   options: AnyOptions<Request>,
   warn: Warn,
 ): Promise<Question> {
   const { policy, key } = known;
   const cost =
-    known.cost ?? (await valueFor<Cost, Request>(options.cost, request, policy, () => 1));
+    known.cost ?? (await valueFor<Cost, Request>(options.cost, incoming, policy, () => 1));
   validateCost(cost);
 
-  const plan = await optionalValueFor<string, Request>(options.plan, request, policy);
-  const limits = await optionalValueFor<readonly Limit[], Request>(options.limits, request, policy);
-  return createQuestionForAnyPlan(options.limiter, { policy, key, cost, plan, limits }, warn);
+  const plan = await optionalValueFor<string, Request>(options.plan, incoming, policy);
+  const limits = await optionalValueFor<readonly Limit[], Request>(
+    options.limits,
+    incoming,
+    policy,
+  );
+  return createQuestionOrDefaultPlan(options.limiter, { policy, key, cost, plan, limits }, warn);
 }
 
-/** A caller whose plan does not exist should be neither locked out nor unlimited, so it gets the default limits. */
-export function createQuestionForAnyPlan(
+/**
+ * Like `createQuestion`, but falls back to the policy's default limits if the plan does not exist. Such a caller should
+ * be neither locked out nor unlimited.
+ */
+export function createQuestionOrDefaultPlan(
   limiter: Limiter,
   request: PolicyRequest,
   warn: Warn,

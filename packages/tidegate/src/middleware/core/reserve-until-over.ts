@@ -17,41 +17,51 @@ interface ReserveOptions extends QueueHints {
  * Resolves with a denial, or as soon as the request may proceed: after its delay, and with its permits.
  * @param questions one for each policy of the request.
  * @param exchange reports the end of the response, or a disconnect.
- * @returns undefined if the client disconnected while it waited.
+ * @returns "gone" if the client disconnected while it waited.
  */
 export function reserveUntilOver(
   limiter: Limiter,
   questions: readonly Question[],
   exchange: Exchange,
   { findRefunds, maxQueueMs }: ReserveOptions,
-): Promise<Decision | undefined> {
+): Promise<Decision | "gone"> {
   const disconnect = new AbortController();
   const stopWatching = exchange.onceOver(() => {
     if (exchange.abandoned()) disconnect.abort();
   });
 
-  const decided = new Promise<Decision | undefined>((resolve, reject) => {
+  const decided = new Promise<Decision | "gone">((resolve, reject) => {
     // The limiter keeps a reservation alive only until this callback has finished. So the callback lets the request
     // proceed at once, and then stays pending until the response is over.
-    const holdReservation = (reservation: Reservation) => {
+    const proceedAndHold = (reservation: Reservation) => {
       resolve(reservation);
-
-      const holdsNothing = reservation.ttlMs === 0;
-      const dependsOnEnd = findRefunds !== undefined || reservation.permitTtlMs > 0;
-      if (holdsNothing || !dependsOnEnd) return undefined;
-
-      return new Promise((finish) => {
-        exchange.onceOver(() => finish(settle(limiter, reservation, findRefunds)));
-      });
+      return settleWhenOver(limiter, reservation, exchange, findRefunds);
     };
 
+    // If the callback never runs, the result is a denial, or the abort by a disconnect.
     const { signal } = disconnect;
-    scheduleSoon(limiter, requestsOf(questions), holdReservation, { signal, maxQueueMs }).then(
-      resolve,
-      (error) => (error === signal.reason ? resolve(undefined) : reject(error)),
-    );
+    const onError = (error: unknown) => (error === signal.reason ? resolve("gone") : reject(error));
+    const options = { signal, maxQueueMs };
+    scheduleSoon(limiter, requestsOf(questions), proceedAndHold, options).then(resolve, onError);
   });
   return decided.finally(stopWatching);
+}
+
+/** Settles a reservation at the end of the response. Returns no promise if there will be nothing to settle. */
+function settleWhenOver(
+  limiter: Limiter,
+  reservation: Reservation,
+  exchange: Exchange,
+  findRefunds: ReserveOptions["findRefunds"],
+): Promise<void> | undefined {
+  // For example, the key is unlimited, or the store is down and the policy fails open.
+  const holdsNothing = reservation.ttlMs === 0;
+  const dependsOnEnd = findRefunds !== undefined || holdsPermits(reservation);
+  if (holdsNothing || !dependsOnEnd) return undefined;
+
+  return new Promise((resolve) => {
+    exchange.onceOver(() => resolve(settle(limiter, reservation, findRefunds)));
+  });
 }
 
 /** Releases the permits of a reservation, and gives back the units that are refunded. */
@@ -64,8 +74,12 @@ async function settle(
   const costs = findRefunds?.().map((isRefunded) => (isRefunded ? 0 : undefined)) ?? [];
   const differsByPolicy = new Set(costs).size > 1;
   const actualCost = differsByPolicy ? costs : costs[0];
-  if (actualCost === undefined && reservation.permitTtlMs === 0) return;
+  if (actualCost === undefined && !holdsPermits(reservation)) return;
 
   // The response is over, so an error has nowhere to go. The units then stay charged.
   await limiter.settle(reservation, actualCost).catch(() => undefined);
+}
+
+function holdsPermits({ permitTtlMs }: Reservation): boolean {
+  return permitTtlMs > 0;
 }

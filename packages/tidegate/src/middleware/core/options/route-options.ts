@@ -3,7 +3,7 @@
 
 import { optionError } from "../../../options/options.ts";
 import { memoize } from "../../../platform/memoize.ts";
-import { appliesToAnyPolicy, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
+import { isSameForAllPolicies, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -78,7 +78,7 @@ function inheritedDefaults(
 
   const inherited = { ...defaults };
   for (const field of PER_POLICY) {
-    if (field !== "key" && appliesToAnyPolicy(field, inherited[field])) {
+    if (field !== "key" && isSameForAllPolicies(field, inherited[field])) {
       inherited[field] = undefined;
     }
   }

@@ -32,22 +32,18 @@ export function webKey(guarded: object, client: WebClient): string {
   const { request, ip } = client;
   const forwardedFor = request.headers.get("x-forwarded-for");
 
-  // A hosting platform always sends X-Forwarded-For too. Unless `trustProxy` is set, we do not pass that header on,
-  // because it would only cause a warning about an ignored proxy.
-  const trustsProxy = Boolean(visitOf(guarded)?.settings.trustProxy);
-
   if (ip !== undefined) {
-    const peer = ip();
-    // If the header lacks this address, the warning is deserved: the address is probably that of a proxy, as with
-    // getClientAddress() of SvelteKit behind nginx.
-    const isClientAddress = forwardedFor?.includes(String(peer));
-    return forwardedKey(guarded, peer, trustsProxy || !isClientAddress ? forwardedFor : undefined);
+    const address = ip();
+    // If the header lacks this address, it is probably that of a proxy, as with getClientAddress() of SvelteKit behind
+    // nginx.
+    const isClient = forwardedFor?.includes(String(address));
+    const keyOf = isClient ? knownClientKey : forwardedKey;
+    return keyOf(guarded, address, forwardedFor);
   }
 
   // Only on Cloudflare: anywhere else, clients could set this header themselves.
   if (IS_WORKER) {
-    const peer = request.headers.get("cf-connecting-ip");
-    return forwardedKey(guarded, peer, trustsProxy ? forwardedFor : undefined);
+    return knownClientKey(guarded, request.headers.get("cf-connecting-ip"), forwardedFor);
   }
 
   const server = client.server as Server | undefined;
@@ -57,4 +53,14 @@ export function webKey(guarded: object, client: WebClient): string {
     server?.requestIP?.(request)?.address;
   const hidesPeer = !(server?.incoming ?? server?.remoteAddr ?? server?.requestIP);
   return forwardedKey(guarded, peer, forwardedFor, hidesPeer);
+}
+
+/**
+ * Like `forwardedKey`, for an address that a hosting platform has already traced to the client. The platform sends
+ * X-Forwarded-For as well. Unless `trustProxy` asks for that header, we drop it, or it would cause a false warning that
+ * a proxy is being ignored.
+ */
+function knownClientKey(guarded: object, address: unknown, forwardedFor: string | null): string {
+  const trustsProxy = Boolean(visitOf(guarded)?.settings.trustProxy);
+  return forwardedKey(guarded, address, trustsProxy ? forwardedFor : undefined);
 }

@@ -1,0 +1,209 @@
+// Detects when a standard Response has been sent, so that its request can release a concurrency permit or be refunded.
+//
+// A Response has no event for that, so we watch its body, in one of two ways:
+// - Pipe it through a stream of ours. That sees the true end, but the runtime no longer finds the length of the body,
+//   and Bun loses its default type.
+// - Read a clone of it, and send the original unchanged. That suits only bodies that are short and already complete.
+//
+// Each runtime has its own limits to both, and so its own function below.
+
+import { IS_NODE, IS_WORKER } from "../../../platform/node-module.ts";
+import { systemScheduler, systemTimer } from "../../../runtime/system.ts";
+import type { RequestOutcome } from "../exchange.ts";
+
+/** The sending of one response. */
+export interface Delivery {
+  /** Reports its end. Only the first call has an effect. */
+  finish(outcome: RequestOutcome): void;
+  /** Calls `listener` at its end, which a disconnect may also cause. */
+  onceOver(listener: () => void): void;
+  /** In a Cloudflare Worker, keeps the request alive until the promise from `start` has resolved. */
+  keepWorkerAlive(start: () => Promise<void>): void;
+}
+
+type Pipe = Pick<TransformStream, "readable" | "writable">;
+
+/** A body without a reader after this time was discarded, for example by an outer middleware. */
+const UNREAD_MS = 1_000;
+
+/** The longest body that is cloned. The clone is read at once, so the original waits in memory for a slow client. */
+const MAX_CLONED_BYTES = 4 * 2 ** 20;
+/** A chunk counts at least this much, so that many small ones do not block the process. */
+const MIN_CHUNK_BYTES = 1_024;
+
+/** Finishes `delivery` when the body of `response` has been sent. Returns the response to send in its place. */
+export function watchBody(response: Response, delivery: Delivery): Response | Promise<Response> {
+  // Node may cancel a body when its clone is collected, so there we never clone.
+  const { body } = IS_NODE ? response : response.clone();
+  if (body === null) {
+    delivery.finish({ sent: true });
+    return response;
+  }
+
+  if (IS_NODE) return watchInNode(response, body, delivery);
+  if (IS_WORKER) return watchInWorker(response, body, delivery);
+  return watchInBunOrDeno(response, body, delivery);
+}
+
+/** Always pipes. A body that is already complete is then sent as a Blob, so that it still gets Content-Length. */
+async function watchInNode(
+  { status, statusText, headers }: Response,
+  body: ReadableStream,
+  delivery: Delivery,
+): Promise<Response> {
+  const pipe = createPipe();
+  const piping = sendThrough(pipe, body, delivery);
+
+  const isComplete = !headers.has("transfer-encoding") && (await withinTick(piping));
+  if (!isComplete) return new Response(pipe.readable, { status, statusText, headers });
+
+  const chunks: Uint8Array<ArrayBuffer>[] = [];
+  for await (const chunk of pipe.readable) chunks.push(chunk);
+  return new Response(new Blob(chunks), { status, statusText, headers });
+}
+
+/** Uses the clone if the body is already complete, and else pipes. */
+async function watchInBunOrDeno(
+  response: Response,
+  clonedBody: ReadableStream,
+  delivery: Delivery,
+): Promise<Response> {
+  const clone = new CloneReader(clonedBody);
+  if (await clone.endsWithinTick()) {
+    clone.reportEndTo(delivery);
+    return response;
+  }
+  clone.cancel();
+
+  // Read `headers` before `body`: Bun derives Content-Type from the body only until `body` is accessed.
+  const { status, statusText, headers } = response;
+  const pipe = createPipe();
+  sendThrough(pipe, response.body!, delivery);
+  return new Response(pipe.readable, { status, statusText, headers });
+}
+
+/**
+ * A Worker passes a compressed body on only if nobody reads the original. So a short declared length is reason enough
+ * to use the clone, even if the body is still arriving.
+ */
+async function watchInWorker(
+  response: Response,
+  clonedBody: ReadableStream,
+  delivery: Delivery,
+): Promise<Response> {
+  const clone = new CloneReader(clonedBody);
+  if (declaredLength(response) <= MAX_CLONED_BYTES || (await clone.endsWithinTick())) {
+    clone.reportEndTo(delivery);
+    return response;
+  }
+  clone.cancel();
+
+  const body = response.body!;
+  const pipe = createWorkerPipe(body);
+  sendThrough(pipe, body, delivery);
+  // A Worker's response has the hidden option `encodeBody`, which survives only if we pass the response itself.
+  return new Response(pipe.readable, response);
+}
+
+/** Reads and discards a cloned body, to see its end. */
+class CloneReader {
+  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
+  /** Resolves with false if the reading gave up, because the body is too long. */
+  readonly #reading: Promise<boolean>;
+
+  constructor(clonedBody: ReadableStream) {
+    this.#reader = clonedBody.getReader();
+    this.#reading = this.#readToEnd();
+  }
+
+  endsWithinTick(): Promise<boolean> {
+    return withinTick(this.#reading);
+  }
+
+  reportEndTo(delivery: Delivery): void {
+    const finished = finishAfter(this.#reading, delivery);
+    delivery.keepWorkerAlive(() => finished);
+  }
+
+  cancel(): void {
+    this.#reader.cancel().catch(() => {});
+  }
+
+  async #readToEnd(): Promise<boolean> {
+    let bytes = 0;
+    while (true) {
+      const { done, value } = await this.#reader.read();
+      if (done) return true;
+
+      if (bytes > MAX_CLONED_BYTES) {
+        this.cancel();
+        return false;
+      }
+      bytes += Math.max(value.byteLength || 0, MIN_CHUNK_BYTES);
+    }
+  }
+}
+
+/** Starts to pipe a body, and finishes `delivery` at its end. Resolves when the whole body has entered the pipe. */
+function sendThrough(pipe: Pipe, body: ReadableStream, delivery: Delivery): Promise<true> {
+  const piping = body.pipeTo(pipe.writable).then(() => true as const);
+  finishAfter(piping, delivery);
+
+  const cancelTimer = systemTimer.after(UNREAD_MS, () => {
+    if (!pipe.readable.locked) delivery.finish({ sent: false });
+  });
+  delivery.onceOver(cancelTimer);
+  return piping;
+}
+
+function finishAfter(sending: Promise<unknown>, delivery: Delivery): Promise<void> {
+  return sending.then(
+    () => delivery.finish({ sent: true }),
+    () => delivery.finish({ sent: false }),
+  );
+}
+
+/** Returns false if the work fails, or outlasts this tick of the event loop. A body in memory ends before that. */
+function withinTick(work: Promise<boolean>): Promise<boolean> {
+  return new Promise((resolve) => {
+    work.then(resolve, () => resolve(false));
+    systemScheduler.afterTick(() => resolve(false));
+  });
+}
+
+/** Returns Content-Length, or NaN if it is missing. */
+function declaredLength({ headers }: Response): number {
+  return Number(headers.get("content-length") ?? Number.NaN);
+}
+
+function createPipe(): Pipe {
+  // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
+  return new TransformStream({}, undefined, { highWaterMark: 2 });
+}
+
+/** A global of Cloudflare Workers, which take Content-Length from such a stream. */
+declare const FixedLengthStream: new (length: bigint) => TransformStream;
+
+/** Creates a pipe that keeps the length of a body, if that is known. */
+function createWorkerPipe(body: ReadableStream): Pipe {
+  const pipe = createPipe();
+  const length = findLengthInWorker(body);
+  if (length === undefined) return pipe;
+
+  // A Worker cannot pipe one of its own transforms directly into another, so ours stays in between.
+  const readable = pipe.readable.pipeThrough(new FixedLengthStream(length));
+  return { readable, writable: pipe.writable };
+}
+
+/**
+ * A Worker shows the length of a stream only under a symbol that is meant for `inspect`. The header Content-Length is
+ * no substitute, because it stays if a handler has changed the body.
+ */
+function findLengthInWorker(body: ReadableStream): bigint | undefined {
+  const symbols = Object.getOwnPropertySymbols(ReadableStream.prototype);
+  const symbol = symbols.find(({ description }) => description === "length");
+  if (symbol === undefined) return undefined;
+
+  const length: unknown = Reflect.get(body, symbol);
+  return typeof length === "bigint" ? length : undefined;
+}
