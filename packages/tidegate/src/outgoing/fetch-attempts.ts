@@ -51,63 +51,80 @@ export class FetchAttempts {
     if (pauseMs > call.remainingWaitMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
     await sleep(this.#limiter, pauseMs, signal);
 
-    const answered = withResolvers<Attempt>();
-    const send = (reservation: Reservation) => this.#send(call, reservation, answered.resolve);
-    const waitMs = call.remainingWaitMs();
-    const maxWait = waitMs === Number.POSITIVE_INFINITY ? undefined : `${waitMs}ms`;
-    const options = signal ? { maxWait, signal } : { maxWait };
+    // schedule() resolves only when the body has arrived, so a response takes a shortcut to the caller.
+    const headersArrived = withResolvers<Attempt>();
+    const useTurn = (reservation: Reservation) =>
+      this.#useTurn(call, reservation, headersArrived.resolve);
 
-    const finished = this.#limiter.schedule({ ...key, cost }, send, options).then((turn) => {
-      if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
-      return turn.value === "sent" ? answered.promise : this.attempt(call);
-    });
-    return Promise.race([answered.promise, finished]);
+    const finished = this.#limiter
+      .schedule({ ...key, cost }, useTurn, waitOptionsOf(call))
+      .then((turn) => {
+        if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
+        return turn.value === "needs-new-turn" ? this.attempt(call) : turn.value;
+      });
+    return Promise.race([headersArrived.promise, finished]);
   }
 
-  /** Runs when it is the call's turn. The limiter holds the call's permit until this method has finished. */
-  async #send(
+  /**
+   * Sends a call that the limiter has allowed. The limiter holds the call's permit until this method has finished.
+   * @param onHeaders receives the result early, while the body is still arriving.
+   */
+  async #useTurn(
     call: FetchCall,
     reservation: Reservation,
-    onAnswer: (attempt: Attempt) => void,
-  ): Promise<"sent" | "paused"> {
+    onHeaders: (attempt: Attempt) => void,
+  ): Promise<Attempt | "needs-new-turn"> {
     const { key, signal } = call;
 
-    // A local pause began while the call waited. Give the units back: it needs a new turn after the pause.
+    // A local pause began while the call waited. Give the units back, and queue again after the pause.
     if (this.#pauses.localPauseMs(key) > 0) {
       await this.#limiter.settle(reservation, 0);
-      return "paused";
+      return "needs-new-turn";
     }
 
-    // No pause holds back an unlimited key, or a policy in shadow mode. A retry would come too early, so none is made.
-    const ignoresPauses =
-      reservation.limitName === "unlimited" || this.#limiter.describe(key.policy!, key.key).shadow;
-
+    const mayRetry = this.#obeysPauses(key, reservation);
     const sent = this.#pauses.begin(key);
     try {
-      const response = await call.send();
-      const requestedWaitMs = await sent.pauseIfAsked(response, FIRST_BACKOFF_MS);
-      const retryAfterMs = ignoresPauses ? undefined : requestedWaitMs;
+      const original = await call.send();
+      const requestedWaitMs = await sent.pauseIfAsked(original, FIRST_BACKOFF_MS);
 
-      // There is no body, or it is a stream of Node from node-fetch, which we pass on unwatched.
-      if (!isWebStream(response.body)) {
-        onAnswer({ response, retryAfterMs });
-        return "sent";
-      }
-
-      const bodyEnded = withResolvers<void>();
-      const body = watchStream(response.body!, {
-        signal,
-        timeoutMs: this.#readTimeoutMs,
-        sizeOf: (chunk) => chunk.length,
-        onEnd: async () => bodyEnded.resolve(),
-      });
-      onAnswer({ response: withBody(response, body), retryAfterMs });
-      await bodyEnded.promise;
-      return "sent";
+      const { response, bodyEnded } = this.#watchBody(original, signal);
+      const attempt = { response, retryAfterMs: mayRetry ? requestedWaitMs : undefined };
+      onHeaders(attempt);
+      if (bodyEnded !== undefined) await bodyEnded;
+      return attempt;
     } finally {
       sent.end();
     }
   }
+
+  /** No pause holds back an unlimited key, or a policy in shadow mode. Their retries would come too early. */
+  #obeysPauses({ policy, key }: KeyRequest, reservation: Reservation): boolean {
+    return reservation.limitName !== "unlimited" && !this.#limiter.describe(policy!, key).shadow;
+  }
+
+  /** Returns the response for the caller. If it has no body, or the Node stream of node-fetch, it stays unwatched. */
+  #watchBody(
+    response: Response,
+    signal: AbortSignal | undefined,
+  ): { response: Response; bodyEnded?: Promise<void> } {
+    if (!isWebStream(response.body)) return { response };
+
+    const ended = withResolvers<void>();
+    const body = watchStream(response.body!, {
+      signal,
+      timeoutMs: this.#readTimeoutMs,
+      sizeOf: (chunk) => chunk.length,
+      onEnd: async () => ended.resolve(),
+    });
+    return { response: withBody(response, body), bodyEnded: ended.promise };
+  }
+}
+
+function waitOptionsOf({ signal, remainingWaitMs }: FetchCall) {
+  const waitMs = remainingWaitMs();
+  const maxWait = waitMs === Number.POSITIVE_INFINITY ? undefined : `${waitMs}ms`;
+  return signal ? { maxWait, signal } : { maxWait };
 }
 
 /** Creates the response for a call that got no turn in time. */

@@ -1,6 +1,5 @@
 // A fetch for somebody else's API: it waits for its turn, follows the API's headers, and retries a denial.
 
-import { untilAborted } from "../calls/abort.ts";
 import type { ByRequest } from "../middleware/core/options/options.ts";
 import { systemRandom } from "../runtime/system.ts";
 import { FetchAttempts, type FetchCall, FIRST_BACKOFF_MS } from "./fetch-attempts.ts";
@@ -65,9 +64,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       if (Math.max(retryAfterMs, backoffMs) > call.remainingWaitMs()) return response;
 
       discardBody(response);
-      if (retry === 0 && request.spare) {
-        request.replaceBody(await untilAborted(request.spare.blob(), signal));
-      }
+      if (request.hasOneTimeBody) await request.restoreBody();
       await sleep(options.limiter, backoffMs, signal);
     }
   };

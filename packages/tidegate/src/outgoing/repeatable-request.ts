@@ -1,18 +1,15 @@
 // Keeps the arguments of a call of `fetch`, so that it can be sent later, and again after a denial.
 
+import { untilAborted } from "../calls/abort.ts";
 import { copyFetchArguments, type FetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
 import { isWebStream } from "./watch-stream.ts";
 
 export class RepeatableRequest {
-  /**
-   * A clone, if the body came inside a Request. Sending uses up that body, so the clone's body must be passed to
-   * `replaceBody` before the first retry.
-   */
-  readonly spare: Request | undefined;
-
   readonly #input: FetchArguments[0];
   #init: FetchArguments[1];
-  readonly #merged: ReturnType<typeof mergeFetchArguments>;
+  #merged: ReturnType<typeof mergeFetchArguments>;
+  /** A clone, if the body came inside a Request. Sending uses up such a body, so a retry needs that of the clone. */
+  #spare: Request | undefined;
 
   constructor(given: FetchArguments, { mayRetry }: { readonly mayRetry: boolean }) {
     const [input, init] = copyFetchArguments(...given);
@@ -21,7 +18,7 @@ export class RepeatableRequest {
     this.#merged = mergeFetchArguments(input, init);
 
     const hasBodyInRequest = !init?.body && isWebStream(this.#merged.body);
-    this.spare = mayRetry && hasBodyInRequest ? (input as Request).clone() : undefined;
+    this.#spare = mayRetry && hasBodyInRequest ? (input as Request).clone() : undefined;
   }
 
   get signal(): AbortSignal | undefined {
@@ -35,7 +32,12 @@ export class RepeatableRequest {
 
   /** A stream can be sent only once, unless we have a clone. */
   get canSendAgain(): boolean {
-    return !isStream(this.#merged.body) || this.spare !== undefined;
+    return !isStream(this.#merged.body) || this.#spare !== undefined;
+  }
+
+  /** Whether sending uses up the body, so that a retry needs `restoreBody`. */
+  get hasOneTimeBody(): boolean {
+    return this.#spare !== undefined;
   }
 
   /** Returns a copy for the application's functions, such as `key`. It has the body only if that is a string. */
@@ -48,7 +50,12 @@ export class RepeatableRequest {
     return send(this.#input, this.#init);
   }
 
-  replaceBody(body: Blob): void {
+  /** Replaces a body that sending uses up by a copy in memory, which can be sent any number of times. */
+  async restoreBody(): Promise<void> {
+    const body = await untilAborted(this.#spare!.blob(), this.signal);
+    this.#spare = undefined;
+    this.#merged = { ...this.#merged, body };
+
     // `init` may itself be a Request. Its fields are then getters, which the spread loses, so they are repeated.
     const { method, headers, signal } = this.#merged;
     this.#init = { ...this.#init, method, headers, signal: signal ?? null, body };

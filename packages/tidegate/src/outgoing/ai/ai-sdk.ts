@@ -4,12 +4,12 @@
 import type { ResponseHead } from "../pauses/quota-headers.ts";
 import { readSdkPart } from "./apis/ai-sdk-reader.ts";
 import { Budget } from "./budget.ts";
-import type { Turn } from "./budgeted-call.ts";
 import { DeniedCall } from "./denied-call.ts";
 import { countOf, type Json } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
 import type { Failure } from "./provider-failure.ts";
 import type { ModelRequest } from "./token-meter.ts";
+import type { Turn } from "./turn.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
 export interface AiSdkCall {
@@ -52,7 +52,7 @@ export function limitLanguageModel<Name extends string>(
         await turn.pauseIfAsked(responseOf(result));
 
         turn.record(result, readSdkPart);
-        await turn.end(true);
+        await turn.end({ isComplete: true });
         return result;
       }),
 
@@ -92,7 +92,7 @@ async function sendWithBudget<Result>(
       });
     }
 
-    await turn.end(false, error);
+    await turn.end({ isComplete: false, failure: error });
     throw error;
   });
 }

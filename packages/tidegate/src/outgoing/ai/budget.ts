@@ -4,11 +4,12 @@
 import { PAUSED, Pauses } from "../pauses/pauses.ts";
 import { requirePauses } from "../pauses/require-pauses.ts";
 import { parseDurationOption, parseMaxWait, sleep } from "../time.ts";
-import { type BudgetContext, BudgetedCall, type Turn } from "./budgeted-call.ts";
+import { type BudgetContext, BudgetedCall } from "./budgeted-call.ts";
 import { DeniedCall } from "./denied-call.ts";
 import { type BudgetKey, type BudgetOptions, validateBudget } from "./options.ts";
 import { createReporter, type Reporter } from "./reporter.ts";
 import type { ModelRequest } from "./token-meter.ts";
+import type { Turn } from "./turn.ts";
 
 export class Budget {
   readonly reporter: Reporter;

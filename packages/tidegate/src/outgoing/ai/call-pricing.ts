@@ -61,14 +61,14 @@ export class CallPricing {
   /** Returns the final charge for each budget, given the cost that was reserved under it. */
   finalCosts(tokens: MeasuredTokens, reservedCosts: readonly CallCost[]): CallCost[] {
     const likely = this.#costOf(tokens.likely);
-    const min = tokens.min === tokens.likely ? likely : this.#costOf(tokens.min);
+    const floor = tokens.floor === tokens.likely ? likely : this.#costOf(tokens.floor);
 
     return reservedCosts.map((reserved) =>
       mapUnits(likely, (amount, unit) => {
         // An estimate above a limit was lowered for the reservation. The likely cost may still rest on that estimate,
         // so charge more than was reserved only as far as there is evidence for it.
         const wasLowered = reserved[unit]! < this.estimatedCost[unit]!;
-        return wasLowered ? Math.max(Math.min(amount, reserved[unit]!), min[unit]!) : amount;
+        return wasLowered ? Math.max(Math.min(amount, reserved[unit]!), floor[unit]!) : amount;
       }),
     );
   }

@@ -8,12 +8,12 @@ import { isWebStream, withBody } from "../watch-stream.ts";
 import { APIS, type Api, FREE_PATH, OLLAMA_PATH, readOutputSettings } from "./apis/apis.ts";
 import { EventParser } from "./apis/event-parser.ts";
 import { Budget } from "./budget.ts";
-import type { Turn } from "./budgeted-call.ts";
 import { DeniedCall } from "./denied-call.ts";
 import { type Json, parseObject } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
 import type { Failure } from "./provider-failure.ts";
 import type { UsageReport } from "./response-tally.ts";
+import type { Turn } from "./turn.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
@@ -36,12 +36,15 @@ export interface AnthropicRequest {
   readonly signal?: AbortSignal | null | undefined;
 }
 
+type Send = () => Promise<Response>;
+
 /** An HTTP request that has not been sent yet. */
 interface HttpCall {
   readonly request: Omit<AnthropicRequest, "body">;
-  /** Returns the body, or a promise of it. It is called only for requests that are counted. */
-  readonly readBody: () => unknown;
-  readonly send: () => Promise<Response>;
+  /** Sends the request with its body unread. */
+  readonly passOn: Send;
+  /** Returns the body, or a promise of it. Reading may use the body up, so the request then needs another `send`. */
+  readonly openBody: () => { readonly body: unknown; readonly send: Send };
 }
 
 /**
@@ -55,25 +58,25 @@ interface HttpCall {
 export function limitModelFetch<Name extends string>(
   options: ModelFetchOptions<Name>,
 ): typeof fetch {
-  const sendWithBudget = createSender("limitModelFetch", options, ["fetch"]);
+  const intercept = createInterceptor("limitModelFetch", options, ["fetch"]);
   validateFunction("fetch", options.fetch);
-  const send = (options.fetch ?? fetch) as typeof fetch;
+  const innerFetch = (options.fetch ?? fetch) as typeof fetch;
 
   return async (...given) => {
     const [input, init] = copyFetchArguments(...given);
     const { url, method, signal, headers, body } = mergeFetchArguments(input, init);
     const request = { url, method, signal, headers: new Headers(headers) };
 
-    let sendArguments: Parameters<typeof fetch> = [input, init];
-    const readBody = () => {
-      if (typeof body === "string") return body;
+    const passOn = () => innerFetch(input, init);
+    const openBody = () => {
+      if (typeof body === "string") return { body, send: passOn };
 
       // Other bodies can be read only once. So move the body into a Request, read a clone, and send the original.
       const withItsBody = new Request(input, init);
-      sendArguments = [withItsBody, { ...init, body: null }];
-      return withItsBody.clone().text();
+      const send = () => innerFetch(withItsBody, { ...init, body: null });
+      return { body: withItsBody.clone().text(), send };
     };
-    return sendWithBudget({ request, readBody, send: () => send(...sendArguments) });
+    return intercept({ request, passOn, openBody });
   };
 }
 
@@ -91,13 +94,15 @@ export function limitAnthropic<Name extends string>(
   request: Sent,
   next: (request: Sent) => Promise<Response>,
 ) => Promise<Response> {
-  const sendWithBudget = createSender("limitAnthropic", options);
-  return (request, next) =>
-    sendWithBudget({ request, readBody: () => request.body, send: () => next(request) });
+  const intercept = createInterceptor("limitAnthropic", options);
+  return (request, next) => {
+    const passOn = () => next(request);
+    return intercept({ request, passOn, openBody: () => ({ body: request.body, send: passOn }) });
+  };
 }
 
 /** Creates a function that counts a request if it runs a model through a known API, and else passes or rejects it. */
-function createSender(
+function createInterceptor(
   owner: string,
   options: HttpBudgetOptions,
   extraOptions: string[] = [],
@@ -105,18 +110,17 @@ function createSender(
   const budget = new Budget(owner, options, ["otherPaths", ...extraOptions]);
   const otherPaths = validateWord("otherPaths", options.otherPaths ?? "pass", ["pass", "reject"]);
 
-  return async (call) => {
-    const { request, readBody, send } = call;
-    if (request.method?.toUpperCase() !== "POST") return send();
+  return async ({ request, passOn, openBody }) => {
+    if (request.method?.toUpperCase() !== "POST") return passOn();
 
     // The base only lets a relative URL be parsed.
     const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
     const api = APIS.find((candidate) => candidate.path.test(path));
     if (api !== undefined) {
-      const body = parseObject(await readBody());
-      return sendCounted(budget, api, call, body);
+      const { body, send } = openBody();
+      return sendCounted(budget, api, { request, send, body: parseObject(await body) });
     }
-    if (FREE_PATH.test(path)) return send();
+    if (FREE_PATH.test(path)) return passOn();
 
     const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
     if (otherPaths === "reject") {
@@ -126,15 +130,15 @@ function createSender(
       "TIDEGATE_NOT_COUNTED",
       `${notCounted} To reject it, set otherPaths: "reject".`,
     );
-    return send();
+    return passOn();
   };
 }
 
+/** Reserves the estimate of a call, sends it, and charges its actual usage when the response has been read. */
 async function sendCounted(
   budget: Budget,
   api: Api,
-  { request, send }: HttpCall,
-  body: Json,
+  { request, body, send }: { request: HttpCall["request"]; body: Json; send: Send },
 ): Promise<Response> {
   if (body === undefined) {
     return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
@@ -157,7 +161,8 @@ async function sendCounted(
     if (!response.ok || response.body === null) {
       // An error may quote the model's output, which is then charged.
       const responseBody = await response.clone().text().catch(String);
-      await turn.end(false, { statusCode: response.status, responseBody });
+      const failure = { statusCode: response.status, responseBody };
+      await turn.end({ isComplete: false, failure });
       return response;
     }
 
@@ -169,7 +174,7 @@ async function sendCounted(
       meterBody(response.body, turn, { isStream, read: api.createReader(body) }),
     );
   } catch (error) {
-    await turn.end(false, error as Failure);
+    await turn.end({ isComplete: false, failure: error as Failure });
     throw error;
   }
 }
@@ -185,7 +190,7 @@ function meterBody(
     {
       onEvent: (event) => turn.record(event, read),
       // OpenAI's client cancels the stream at its last line, which must not look like an abort.
-      onDone: () => turn.end(true),
+      onDone: () => turn.end({ isComplete: true }),
     },
   );
   return turn.endWithStream(body, {

@@ -20,6 +20,16 @@ export interface UsageReport {
   readonly error?: unknown;
 }
 
+/** Three counts of the output tokens so far, from the most certain to the least. */
+export interface OutputEvidence {
+  /** A lower bound: the reported usage, or the words in the text if they are more. */
+  readonly proven: number;
+  /** Like `proven`, but also at least one token for each event with text. That holds for nearly all servers. */
+  readonly probable: number;
+  /** The result of `countTokens` for the text, which may be too low or too high. */
+  readonly fromText: number;
+}
+
 export class ResponseTally {
   readonly #countTokens: (text: string) => number;
 
@@ -74,34 +84,28 @@ export class ResponseTally {
 
   /** Whether the final usage has arrived, and the text does not prove more output than it states. */
   get isOutputReported(): boolean {
-    return this.#isUsageFinal && this.#usage.output === this.provenOutput;
+    return this.#isUsageFinal && this.#usage.output === this.output.proven;
   }
 
   get model(): unknown {
     return this.#model;
   }
 
-  /** Whether the model has ended an answer by itself, and no error has occurred. */
-  get hasFinished(): boolean {
-    return Boolean(this.#finishReason) && !this.#error;
+  /**
+   * Whether the model has ended by itself, so that all of its text has arrived.
+   * @param isComplete whether the response was read to its end.
+   */
+  hasModelFinished({ isComplete }: { readonly isComplete: boolean }): boolean {
+    const hasAnswerEnded = Boolean(this.#finishReason) && !this.#error;
+    return this.#isUsageFinal || (isComplete && hasAnswerEnded);
   }
 
   get hasReachedMaximum(): boolean {
     return this.#finishReason === "length";
   }
 
-  /** The output tokens that the text or the usage proves. */
-  get provenOutput(): number {
-    return Math.max(this.#provenWords.count, this.#usage.output ?? 0);
-  }
-
-  /** A less certain lower bound. Nearly all servers put at least one token into each event with text. */
-  get minOutput(): number {
-    return Math.max(this.provenOutput, this.#eventsWithText);
-  }
-
-  /** An estimate of the tokens in the text, which may be too low or too high. */
-  get textTokens(): number {
-    return this.#textTokens;
+  get output(): OutputEvidence {
+    const proven = Math.max(this.#provenWords.count, this.#usage.output ?? 0);
+    return { proven, probable: Math.max(proven, this.#eventsWithText), fromText: this.#textTokens };
   }
 }

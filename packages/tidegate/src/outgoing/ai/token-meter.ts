@@ -1,17 +1,19 @@
-// Decides how many tokens a call to a language model is charged. Before the call, that is an estimate. Afterwards:
+// Decides how many tokens a call to a language model is charged. Before the call, that is an estimate. Afterwards, it
+// depends on how the call has ended. For example, with an estimate of 4,096 output tokens and a text of 200:
 //
-// - If the model has finished, it is the server's usage. If that is missing or too low, it is the text plus a margin.
-// - If the call was cut off, the estimate stays. Otherwise an abort just before the end would be a discount.
-// - If the provider rejected the call or was not reached, it is free.
+//   rejected by the provider, or never sent     nothing
+//   finished, with a credible usage             the usage that the server has reported
+//   finished, without one                       300, the text plus a margin; or 4,096 if the text is no measure
+//   cut off                                     4,096, or else an abort just before the end would be a discount
+//   failed before any output                    4,096 or only the input, by the option `unansweredCost`
 
-import type { MisuseCode } from "../../middleware/core/misuse.ts";
-import { show } from "../../options/problem.ts";
 import { mayHideOutput } from "./hidden-output.ts";
 import { objectsIn } from "./json.ts";
 import type { BudgetOptions, ModelCall } from "./options.ts";
 import { type Failure, isRejectedOrUnsent, quotedOutput } from "./provider-failure.ts";
 import { ResponseTally, type UsageReport } from "./response-tally.ts";
 import { countByCharacters, estimateInput, type Tokens } from "./tokens.ts";
+import { type Discrepancy, findDiscrepancies } from "./usage-discrepancies.ts";
 
 /** A call with the facts that its estimate needs. */
 export interface ModelRequest {
@@ -29,19 +31,14 @@ export interface ModelRequest {
 export interface Ending {
   /** Whether the response was read to its end. */
   readonly isComplete: boolean;
-  readonly failure: Failure | undefined;
+  readonly failure?: Failure | undefined;
 }
 
 export interface MeasuredTokens {
-  /** The tokens to charge. If the usage is unknown, they rest on the estimate. */
+  /** The tokens to charge. If the usage is unknown, they may rest on the estimate. */
   readonly likely: Tokens;
-  /** The part of them for which there is evidence. It is charged even if less was reserved. */
-  readonly min: Tokens;
-}
-
-interface Discrepancy {
-  readonly code: MisuseCode;
-  readonly message: string;
+  /** The part of them that rests on the response. It is charged even if less was reserved. */
+  readonly floor: Tokens;
 }
 
 /**
@@ -78,73 +75,64 @@ export class TokenMeter {
   }
 
   measure(ending: Ending): MeasuredTokens {
+    // An error that quotes the model's output proves that the model has worked.
     const { failure } = ending;
     const quotedTokens = countByCharacters(quotedOutput(failure));
-    if (quotedTokens === 0 && isRejectedOrUnsent(failure)) return { likely: {}, min: {} };
+    if (quotedTokens === 0 && isRejectedOrUnsent(failure)) return { likely: {}, floor: {} };
 
-    return this.#hasModelFinished(ending)
-      ? this.#measureFinished()
-      : this.#measureCutOff(failure, quotedTokens);
+    if (this.#tally.isOutputReported) return this.#measureByUsage();
+    if (this.#tally.hasModelFinished(ending)) return this.#measureByText();
+    return this.#measureCutOff(failure, quotedTokens);
   }
 
-  /** Returns a warning for each contradiction between the request, the reported usage and the text. */
   findDiscrepancies(ending: Ending): Discrepancy[] {
     const { call, maxOutput, answers } = this.#request;
-    const { usage, isUsageFinal, isOutputReported, provenOutput } = this.#tally;
-    const model = `The model ${show(call.model)}`;
-    const found: Discrepancy[] = [];
-
-    const reportsTooLittle =
-      usage.output !== undefined && !isOutputReported && this.#hasModelFinished(ending);
-    const lacksUsage = isUsageFinal ? !usage.input : ending.isComplete;
-    if (reportsTooLittle) {
-      found.push({ code: "TIDEGATE_WRONG_USAGE", message: `${model} ${WRONG_USAGE}` });
-    } else if (lacksUsage) {
-      found.push({ code: "TIDEGATE_NO_USAGE", message: `${model} ${NO_USAGE}` });
-    }
-
-    // Allow one more token for each answer, because the token that ends it may be counted too.
-    if (maxOutput !== undefined && provenOutput > (maxOutput + 1) * answers) {
-      const excess = `generated ${provenOutput} tokens, although the request allowed ${maxOutput * answers}.`;
-      found.push({
-        code: "TIDEGATE_MAXIMUM_IGNORED",
-        message: `${model} ${excess} ${MAXIMUM_IGNORED}`,
-      });
-    }
-    return found;
+    return findDiscrepancies({ model: call.model, maxOutput, answers }, this.#tally, ending);
   }
 
-  /** Whether the model has ended by itself, so that all of its text has arrived. */
-  #hasModelFinished({ isComplete }: Ending): boolean {
-    return this.#tally.isUsageFinal || (isComplete && this.#tally.hasFinished);
+  #measureByUsage(): MeasuredTokens {
+    const reported = { ...this.#tally.usage, input: this.#inputOfFinishedCall() };
+    return { likely: reported, floor: reported };
   }
 
-  #measureFinished(): MeasuredTokens {
-    const { usage, isOutputReported, hasReachedMaximum } = this.#tally;
-    const input = usage.input || MARGIN * this.estimate.input;
-    const output = isOutputReported ? usage.output : this.#outputWithMargin();
-    const min = { ...usage, input, output };
-    if (isOutputReported) return { min, likely: min };
+  #measureByText(): MeasuredTokens {
+    const { usage, hasReachedMaximum } = this.#tally;
+    const floor = { ...usage, input: this.#inputOfFinishedCall(), output: this.#textWithMargin() };
 
-    // The text is no measure if the model may have hidden its reasoning, or if it has used up the whole maximum.
+    // The text is no measure if the model has used up the whole maximum, or if it may have hidden its reasoning.
     const usedMaximum = hasReachedMaximum && this.#request.maxOutput !== undefined;
     const keepsEstimate = usedMaximum || this.#mayHideOutput();
-    return { min, likely: keepsEstimate ? this.#raiseToEstimate(min) : min };
+    return { likely: keepsEstimate ? this.#raiseToEstimate(floor) : floor, floor };
   }
 
   /** @param quotedTokens the output that the provider has quoted in its error. */
   #measureCutOff(failure: Failure | undefined, quotedTokens: number): MeasuredTokens {
-    const { usage, minOutput, textTokens } = this.#tally;
-    const output = Math.max(minOutput, textTokens, quotedTokens);
+    const { usage, output: seen } = this.#tally;
+    const output = Math.max(seen.probable, seen.fromText, quotedTokens);
     // Only output proves that the input was billed. Before the first text, the provider may still reject it.
     const input = usage.input || (output > 0 ? this.estimate.input : 0);
-    const min = { ...usage, input, output };
+    const floor = { ...usage, input, output };
 
     const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
     if (isUnanswered && this.#unansweredCost() === "input") {
-      return { min, likely: { input: this.estimate.input } };
+      return { likely: { input: this.estimate.input }, floor };
     }
-    return { min, likely: this.#raiseToEstimate(min) };
+    return { likely: this.#raiseToEstimate(floor), floor };
+  }
+
+  #inputOfFinishedCall(): number {
+    return this.#tally.usage.input || MARGIN * this.estimate.input;
+  }
+
+  /**
+   * The margin does not go beyond the request's maximum, unless the server has evidently ignored that. For example, a
+   * text of 200 tokens counts as 300, but as 250 with `max_tokens: 250`.
+   */
+  #textWithMargin(): number {
+    const { probable, fromText } = this.#tally.output;
+    const obeysMaximum = this.#request.maxOutput !== undefined && probable <= this.estimate.output;
+    const ceiling = obeysMaximum ? this.estimate.output : Infinity;
+    return Math.max(probable, Math.min(MARGIN * fromText, ceiling));
   }
 
   /** A silent stream has generated nothing, unless it reasons first. Any other response is silent until its end. */
@@ -159,21 +147,14 @@ export class TokenMeter {
     return mayHideOutput(body, [model, this.#tally.model]);
   }
 
-  /** The margin does not go beyond the request's maximum, unless the server has evidently ignored that. */
-  #outputWithMargin(): number {
-    const { minOutput, textTokens } = this.#tally;
-    const obeysMaximum = this.#request.maxOutput !== undefined && minOutput <= this.estimate.output;
-    const ceiling = obeysMaximum ? this.estimate.output : Infinity;
-    return Math.max(minOutput, Math.min(MARGIN * textTokens, ceiling));
-  }
-
-  #raiseToEstimate(min: Tokens): Tokens {
+  /** Takes the estimate for the output if it is larger, and for the other counts if they are missing. */
+  #raiseToEstimate(floor: Tokens): Tokens {
     const { input, output, audioOutput } = this.estimate;
     return {
-      ...min,
-      input: min.input || input,
-      output: Math.max(min.output ?? 0, output),
-      audioOutput: min.audioOutput ?? audioOutput,
+      ...floor,
+      input: floor.input || input,
+      output: Math.max(floor.output ?? 0, output),
+      audioOutput: floor.audioOutput ?? audioOutput,
     };
   }
 }
@@ -182,13 +163,3 @@ function suppliesStartOfAnswer({ body }: ModelCall): boolean {
   const messages = objectsIn(body.messages ?? body.input ?? body.prompt);
   return messages.at(-1)?.role === "assistant";
 }
-
-const NO_USAGE =
-  "did not report its token usage, so Tidegate charges for the text plus a margin, or the estimate. When streaming " +
-  "Chat Completions, set stream_options: { include_usage: true }; with the AI SDK, includeUsage.";
-const WRONG_USAGE =
-  "reported less output than it sent, so Tidegate charges for the text plus a margin, or the estimate. llama.cpp " +
-  "reports only the first of several answers: ask for a stream, or for one answer at a time.";
-const MAXIMUM_IGNORED =
-  "All of them are charged, but such calls can exceed a budget. Ollama ignores max_completion_tokens: send " +
-  "max_tokens too. Other servers do not count reasoning or tools towards the maximum.";

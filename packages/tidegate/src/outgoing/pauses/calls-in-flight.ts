@@ -7,6 +7,9 @@ import type { KeyRequest, LimitDescription, Limiter } from "../../limiter.ts";
 import { nowMs } from "../time.ts";
 import type { StatedQuota } from "./stated-quota.ts";
 
+/** If at most this share of the permits is free, the key counts as busy: with 20 permits, from 15 calls on. */
+const BUSY_FREE_SHARE = 1 / 4;
+
 interface AnsweredCall {
   /** The quotas in its response. */
   readonly quotas: readonly StatedQuota[];
@@ -37,14 +40,7 @@ export async function countCallsInFlight(
     );
     if (!dependsOnOthers) return localCalls;
 
-    const state = await limiter.peek(key);
-    const { limit = 0, remaining = 0 } =
-      state.limits.find(({ name }) => name === concurrency.name) ?? {};
-
-    // If nearly all permits are taken, or other limits hold calls back, the free permits will most likely be taken
-    // before the next response arrives.
-    const isBusy = remaining <= limit / 4 || !state.allowed || state.delayMs > 0;
-    const heldPermits = isBusy ? limit : limit - remaining;
+    const heldPermits = estimateHeldPermits(await limiter.peek(key), concurrency);
 
     // One of the permits belongs to the answered call.
     const otherCalls = Math.min(heldPermits - 1, maxCallsByPace(callLimits, sentAt));
@@ -53,6 +49,19 @@ export async function countCallsInFlight(
     // If the limiter fails, the calls of this process are all that can be counted.
     return localCalls;
   }
+}
+
+/** Returns the permits that will be held when the next response arrives. */
+function estimateHeldPermits(
+  state: Awaited<ReturnType<Limiter["peek"]>>,
+  concurrency: LimitDescription,
+): number {
+  const { limit: permits = 0, remaining: freePermits = 0 } =
+    state.limits.find(({ name }) => name === concurrency.name) ?? {};
+
+  // If nearly all permits are taken, or other limits hold calls back, the free ones will most likely be taken too.
+  const isBusy = freePermits <= permits * BUSY_FREE_SHARE || !state.allowed || state.delayMs > 0;
+  return isBusy ? permits : permits - freePermits;
 }
 
 /**

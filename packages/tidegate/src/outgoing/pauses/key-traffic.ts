@@ -76,7 +76,7 @@ export class KeyTraffic {
   }
 
   /** Keeps the count of denials for the calls that follow a pause of this length. */
-  keepDenialsBeyond(pauseMs: number): void {
+  rememberDenialsAfterPause(pauseMs: number): void {
     this.#denialsExpireAt = nowMs() + pauseMs + DENIALS_TTL_MS;
   }
 

@@ -92,21 +92,28 @@ export class Pauses {
     traffic.end(flight);
 
     const verdict = readVerdict(response, this.#options, this.#report);
-    const { isDenied } = verdict;
     const quotas = traffic.recordResponse(flight, verdict);
 
-    // Retry-After takes precedence over a reset, as the IETF draft says.
-    let pauseMs = verdict.waitMs || (await this.#timeUntilRoom(call, quotas, verdict));
-    if (!pauseMs) {
-      const doublings = Math.min(flight.earlierDenials, MAX_BACKOFF_DOUBLINGS);
-      pauseMs = isDenied ? Math.min(backoffMs * 2 ** doublings, this.#maxPauseMs) : 0;
-    }
+    // The three sources from the top of this file. Each gives 0 if it sees no need for a pause. Retry-After takes
+    // precedence over a reset, as the IETF draft says.
+    const askedMs =
+      verdict.waitMs ||
+      (await this.#timeUntilRoom(call, quotas, verdict)) ||
+      this.#backOff(flight, verdict, backoffMs);
 
-    traffic.keepDenialsBeyond(Math.min(pauseMs, this.#maxPauseMs));
-    if (pauseMs > 0) await this.#pause(call, Math.ceil(pauseMs));
+    traffic.rememberDenialsAfterPause(Math.min(askedMs, this.#maxPauseMs));
+    if (askedMs > 0) await this.#pause(call, Math.ceil(askedMs));
 
-    const canRetry = isDenied && pauseMs <= this.#maxPauseMs;
-    return canRetry ? pauseMs : undefined;
+    // If `maxPause` has shortened the pause, a retry would come too early.
+    const canRetry = verdict.isDenied && askedMs <= this.#maxPauseMs;
+    return canRetry ? askedMs : undefined;
+  }
+
+  /** Returns the pause after a denial that states no time: with a first pause of 1 s, that is 1, 2, 4 … 32 s. */
+  #backOff({ earlierDenials }: Flight, { isDenied }: ApiVerdict, firstPauseMs: number): number {
+    if (!isDenied) return 0;
+    const doublings = Math.min(earlierDenials, MAX_BACKOFF_DOUBLINGS);
+    return Math.min(firstPauseMs * 2 ** doublings, this.#maxPauseMs);
   }
 
   /** Returns the milliseconds until all quotas have room for the calls in flight and one more. */

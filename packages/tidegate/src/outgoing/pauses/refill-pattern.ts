@@ -1,6 +1,11 @@
 // Finds out how a quota of another API refills. "Remaining: 0, Reset: 60" may mean that all units return in 60 seconds,
 // as in a fixed window. Or they return gradually until then, as in a bucket or a sliding window, and waiting for the
 // reset would waste much of the quota. The headers look the same for both, so we observe how they change over time.
+//
+// For example, with a limit of 100 and a reset at 12:01:00:
+// - If a response at 12:00:30 states a later reset, the quota is a bucket: "gradual".
+// - If 5 units were left before the reset, and only 7 just after it, it is a sliding window: also "gradual".
+// - If 5 were left before the reset, and 99 just after it, it is a fixed window: "at-reset".
 
 import type { StatedQuota } from "./stated-quota.ts";
 
@@ -11,56 +16,53 @@ export const SHORTEST_PAUSE_MS = 1_000;
 /** After this many resets without an early unit, a quota that seemed gradual is waited for in full again. */
 const MAX_RESETS_WITHOUT_EARLY_UNIT = 2;
 
+type Pattern = "unknown" | "at-reset" | "gradual";
+
+/** How a response differs from the previous one. "The reset" is the one that we were watching until then. */
+interface Change {
+  /** Whether the response states a later reset. */
+  readonly hasResetMoved: boolean;
+  readonly isBeforeReset: boolean;
+  /** Whether less than half a window has passed since the reset. */
+  readonly isSoonAfterReset: boolean;
+  /** Whether the newly stated reset is more than half a window away. */
+  readonly isEarlyInWindow: boolean;
+  /** The call took a unit. So if no fewer remain than before, one has returned. */
+  readonly hasUnitReturned: boolean;
+  /** Whether more than half of the limit was in use at the previous response. */
+  readonly wasMostlyUsed: boolean;
+  /** Whether at least half of the limit is in use now, apart from this call's unit. */
+  readonly isMostlyUsed: boolean;
+}
+
 /** The observations of one quota. All times are wall-clock milliseconds. */
 export class RefillPattern {
-  #pattern: "unknown" | "at-reset" | "gradual" = "unknown";
-  /** The reset that we are watching. */
-  #resetAt: number | undefined;
-  #lastRemaining = 0;
-  /** The largest limit so far. */
-  #limit = 0;
-  /** The longest time to a reset so far. */
-  #windowMs = 0;
+  #pattern: Pattern = "unknown";
   /** If an API's reset means the time of its next unit, its quota looks gradual, but no unit ever returns early. */
   #resetsWithoutEarlyUnit = 0;
 
+  // The size of the quota: the largest limit and the longest time to a reset so far.
+  #limit = 0;
+  #windowMs = 0;
+
+  // The state that the next response is compared with.
+  #resetAt: number | undefined;
+  #remaining = 0;
+
   /** Records the quota in the response to a call that was not denied. */
-  record({ remaining, resetAfterMs, limit }: StatedQuota, sentAt: number, now: number): void {
+  record(quota: StatedQuota, sentAt: number, now: number): void {
+    const { remaining, resetAfterMs, limit } = quota;
     // Without a stated limit, assume that this call took the first unit.
     this.#limit = Math.max(this.#limit, limit || remaining + 1);
     this.#windowMs = Math.max(this.#windowMs, resetAfterMs);
-    this.#resetAt ??= now + resetAfterMs;
 
-    const watchedResetAt = this.#resetAt;
-    const previousRemaining = this.#lastRemaining;
-    this.#lastRemaining = remaining;
+    const change = this.#compare(quota, sentAt, now);
+    const previous = this.#pattern;
+    this.#pattern = nextPattern(previous, change);
+    this.#resetsWithoutEarlyUnit = countResets(this.#resetsWithoutEarlyUnit, previous, change);
 
-    // This call took a unit. If no fewer remain than before, one has returned.
-    const isBeforeReset = now < watchedResetAt - ROUNDING_MS;
-    if (isBeforeReset && remaining >= previousRemaining) this.#resetsWithoutEarlyUnit = 0;
-
-    // Only a change of the reset reveals the pattern.
-    const isSameReset = sentAt + resetAfterMs < watchedResetAt + ROUNDING_MS;
-    if (isSameReset) return;
-    this.#resetAt = now + resetAfterMs;
-
-    const wasGradual = this.#pattern === "gradual";
-    this.#resetsWithoutEarlyUnit =
-      wasGradual && !isBeforeReset ? this.#resetsWithoutEarlyUnit + 1 : 0;
-
-    // The reset of a bucket moves before it is reached. In a sliding window, the units are not back after it. But late
-    // in a new window, other callers may have taken them, so that is a sign only if the quota was already gradual.
-    const isEarlyInWindow = resetAfterMs > this.#windowMs / 2;
-    const areUnitsMissing = remaining + 1 <= this.#limit / 2 && (wasGradual || isEarlyInWindow);
-    if (isBeforeReset || areUnitsMissing) {
-      this.#pattern = "gradual";
-      return;
-    }
-
-    // The units are back. That proves nothing after a lightly used window or a long idle time: then any quota has room.
-    const wasMostlyUsed = previousRemaining < this.#limit / 2;
-    const isSoonAfterReset = now < watchedResetAt + this.#windowMs / 2;
-    this.#pattern = wasMostlyUsed && isSoonAfterReset ? "at-reset" : "unknown";
+    this.#remaining = remaining;
+    if (this.#resetAt === undefined || change.hasResetMoved) this.#resetAt = now + resetAfterMs;
   }
 
   /** Returns the milliseconds until the missing units are back. */
@@ -78,4 +80,44 @@ export class RefillPattern {
     const refillMs = Math.max((missingUnits + 1) * msPerUnit, SHORTEST_PAUSE_MS);
     return Math.min(refillMs, longestMs);
   }
+
+  #compare({ remaining, resetAfterMs }: StatedQuota, sentAt: number, now: number): Change {
+    const resetAt = this.#resetAt ?? now + resetAfterMs;
+    const halfWindowMs = this.#windowMs / 2;
+    const halfLimit = this.#limit / 2;
+
+    return {
+      hasResetMoved: sentAt + resetAfterMs >= resetAt + ROUNDING_MS,
+      isBeforeReset: now < resetAt - ROUNDING_MS,
+      isSoonAfterReset: now < resetAt + halfWindowMs,
+      isEarlyInWindow: resetAfterMs > halfWindowMs,
+      hasUnitReturned: remaining >= this.#remaining,
+      wasMostlyUsed: this.#remaining < halfLimit,
+      isMostlyUsed: remaining + 1 <= halfLimit,
+    };
+  }
+}
+
+function nextPattern(previous: Pattern, change: Change): Pattern {
+  // Only a move of the reset reveals the pattern.
+  if (!change.hasResetMoved) return previous;
+
+  // The reset of a bucket moves before it is reached.
+  if (change.isBeforeReset) return "gradual";
+
+  // In a sliding window, the units are not back after the reset. But late in a new fixed window, other callers may have
+  // taken them, so then this is a sign only if the quota was already gradual.
+  if (change.isMostlyUsed && (change.isEarlyInWindow || previous === "gradual")) return "gradual";
+
+  // The units are back. That proves nothing after a lightly used window or a long idle time: then any quota has room.
+  return change.wasMostlyUsed && change.isSoonAfterReset ? "at-reset" : "unknown";
+}
+
+/** Returns the new number of resets in a row that a gradual quota has reached without an early unit. */
+function countResets(count: number, previous: Pattern, change: Change): number {
+  const hasRefilledEarly = change.isBeforeReset && (change.hasUnitReturned || change.hasResetMoved);
+  if (hasRefilledEarly) return 0;
+
+  if (!change.hasResetMoved) return count;
+  return previous === "gradual" ? count + 1 : 0;
 }

@@ -36,15 +36,16 @@ export function openAiTokens(usage: Json): Tokens {
     ...usage.completion_tokens_details,
   };
 
-  // Some gateways in front of Anthropic leave the cache out of the prompt's count.
+  // Some gateways in front of Anthropic leave the cache out of the prompt's count. With a prompt of 100 and a
+  // completion of 10, that shows in more than 100 cached tokens, or in 80 cached tokens and a total of 190.
   const cacheRead = largestCount(inputDetails, CACHE_READ_FIELDS) ?? 0;
   const cacheWrite = largestCount(inputDetails, CACHE_WRITE_FIELDS) ?? 0;
   const cached = cacheRead + cacheWrite;
   const promptExcludesCache = cached > prompt || cached === unexplained;
   const input = promptExcludesCache ? prompt + cached : prompt;
 
-  // xAI and Gemini leave the reasoning out of the completion's count. That shows in a larger total, or in more
-  // reasoning than the completion could contain.
+  // xAI and Gemini leave the reasoning out of the completion's count. With the same numbers, 30 reasoning tokens cannot
+  // be part of the completion, so the output is 40. A total of 115 shows that it is at least 15.
   const reasoning = countOf(outputDetails.reasoning_tokens) ?? 0;
   const stated = completion ?? 0;
   const withReasoning = reasoning > stated ? stated + reasoning : stated;
