@@ -29,7 +29,7 @@ export interface BetterAuthStorage {
  */
 export function betterAuthStorage(options: DropInOptions): BetterAuthStorage {
   const counter = new Counter("better-auth", options, { defaultOnFailure: "local" });
-  counter.claims.claim();
+  counter.claims.registerLimiter();
 
   return {
     async consume(key, { window, max }) {

@@ -9,9 +9,16 @@ import { isDevServer } from "../runtime/host.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import type { DropInSettings } from "./options.ts";
 
-/** The latest claim to each name. */
-type Registry = Map<string, { readonly owner: CountClaims; readonly isReported: boolean }>;
+interface Claim {
+  readonly owner: CountClaims;
+  /** Whether it has replaced a conflicting claim. That conflict was reported, so further ones need no warning. */
+  readonly isReported: boolean;
+}
 
+/** The latest claim to each name. A claim to a whole store is filed under the bare name of its library. */
+type Registry = Map<string, Claim>;
+
+/** An application may create limiters without end. Beyond this many names, new ones go unchecked. */
 const MAX_CLAIMS = 1_000;
 
 /** Two objects for the same Redis have the same counts, so all shared stores use one registry. */
@@ -50,14 +57,15 @@ export class CountClaims {
    * Registers a limiter of the other library. Warns once if another limiter in this process uses the same counts.
    * @param scope separates limiters that use this same drop-in store.
    */
-  claim(scope = "", remedy = "Give each a store with its own prefix."): void {
+  registerLimiter(scope = "", remedy = "Give each a store with its own prefix."): void {
     const { store, prefix } = this.#settings;
     const registry = this.#registry;
     const name = JSON.stringify([identityOf(store), this.#library, prefix, scope]);
 
     const earlier = registry.get(name);
     const isConflict = earlier !== undefined && !this.#isReloadOf(earlier.owner);
-    if (earlier !== undefined || registry.size < MAX_CLAIMS) {
+    const hasRoom = earlier !== undefined || registry.size < MAX_CLAIMS;
+    if (hasRoom) {
       registry.set(name, { owner: this, isReported: isConflict });
     }
 

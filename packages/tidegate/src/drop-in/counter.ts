@@ -32,6 +32,7 @@ export class Counter {
 
   readonly #library: string;
   readonly #settings: DropInSettings;
+  readonly #outages: OutageHandling;
   readonly #policy: PolicyOptions;
   #limiter: Limiter;
   #isClosed = false;
@@ -46,12 +47,12 @@ export class Counter {
     this.#settings = readOptions(library, options, traits.defaultOnFailure);
     this.claims = new CountClaims(library, this.#settings);
 
-    // A policy cannot throw if its store fails. For "error", it allows the hit, and `call` throws instead.
     const { prefix, timeout, onStoreFailure } = this.#settings;
+    this.#outages = new OutageHandling(onStoreFailure);
     this.#policy = {
       limits: [buildLimit({ windowMs: 60_000 })],
       timeout,
-      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
+      onStoreFailure: this.#outages.policyMode,
     };
 
     const needsWholeStore = traits.isUnnamed && prefix === "";
@@ -67,18 +68,11 @@ export class Counter {
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
     const request = this.#buildRequest(key, rule);
-    const answer =
-      method === "check"
-        ? (this.#limiter as HintedLimiter).check(request, undefined, SHORT_QUEUE)
-        : this.#limiter[method](request);
-    let decision = await answer.catch(this.#ignoreOutage);
+    const answer = await this.#send(method, request).catch(this.#outages.swallow);
+    this.#outages.throwIfStoreFailed(answer);
 
-    const hasStoreFailed = decision === undefined || decision.source === "fail-open";
-    if (hasStoreFailed && this.#settings.onStoreFailure === "error") {
-      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
-    }
     // During an outage, a refund rejects, but a peek still returns a decision.
-    decision ??= await this.#limiter.peek(request);
+    const decision = answer ?? (await this.#limiter.peek(request));
 
     // A hit that the store has missed counts as the first.
     const minHits = method === "check" ? 1 : 0;
@@ -87,7 +81,7 @@ export class Counter {
 
   async reset(key: readonly unknown[]): Promise<void> {
     const request = { policy: this.#library, key: this.#buildKey(key) };
-    await this.#limiter.reset(request).catch(this.#ignoreOutage);
+    await this.#limiter.reset(request).catch(this.#outages.swallow);
   }
 
   async close(): Promise<void> {
@@ -110,11 +104,12 @@ export class Counter {
     return createLimiter({ singleton, store, policies: { [this.#library]: this.#policy } });
   }
 
-  /** Swallows the error of an unreachable store, unless the application wants it. Overload is no outage. */
-  readonly #ignoreOutage = (error: unknown): undefined => {
-    const isOutage = isUnavailable(error) && error !== OVERLOADED;
-    if (!isOutage || this.#settings.onStoreFailure === "error") throw error;
-  };
+  #send(method: CounterMethod, request: CheckRequest): Promise<Decision> {
+    if (method !== "check") return this.#limiter[method](request);
+
+    // A client is waiting for this hit, so it queues only briefly for a busy store.
+    return (this.#limiter as HintedLimiter).check(request, undefined, SHORT_QUEUE);
+  }
 
   #buildRequest(key: readonly unknown[], rule: HitRule): CheckRequest {
     const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
@@ -147,5 +142,32 @@ export class Counter {
     for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
     this.#blockingPolicies.clear();
     this.#limitsByRule.clear();
+  }
+}
+
+/**
+ * Applies the option `onStoreFailure`. A policy has no mode that throws. So for "error", the policy allows the hit, and
+ * we throw when its decision shows that the store has failed.
+ */
+class OutageHandling {
+  readonly policyMode: "local" | "allow";
+  readonly #throws: boolean;
+
+  constructor(option: DropInSettings["onStoreFailure"]) {
+    this.policyMode = option === "local" ? "local" : "allow";
+    this.#throws = option === "error";
+  }
+
+  /** Swallows the error of an unreachable store, unless the application wants it. Overload is no outage. */
+  readonly swallow = (error: unknown): undefined => {
+    const isOutage = isUnavailable(error) && error !== OVERLOADED;
+    if (!isOutage || this.#throws) throw error;
+  };
+
+  throwIfStoreFailed(decision: Decision | undefined): void {
+    const hasStoreFailed = decision === undefined || decision.source === "fail-open";
+    if (hasStoreFailed && this.#throws) {
+      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
+    }
   }
 }

@@ -54,7 +54,7 @@ export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitS
       readWindowMs();
 
       counter.reopen();
-      counter.claims.claim();
+      counter.claims.registerLimiter();
     },
 
     increment: (key) => call("check", key),

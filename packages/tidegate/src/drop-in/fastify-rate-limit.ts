@@ -125,8 +125,11 @@ function claimCounts(
   scope: string,
 ): void {
   if (routeInfo === undefined) {
-    counter.claims.claim();
+    counter.claims.registerLimiter();
   } else if (routeInfo.url === undefined && !groupId) {
-    counter.claims.claim(scope, "Give each call of rateLimit() or createRateLimit() a groupId.");
+    counter.claims.registerLimiter(
+      scope,
+      "Give each call of rateLimit() or createRateLimit() a groupId.",
+    );
   }
 }

@@ -12,6 +12,8 @@ const OLD_VERSION = 'with an older throttler than version 6, upgrade it or use "
 /** Times are in milliseconds. */
 type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
 
+type ThrottlerRule = Required<Omit<HitRule, "cost">>;
+
 /** The `ThrottlerStorage` of @nestjs/throttler. */
 export interface NestThrottlerStorage {
   /** The times of the result are in seconds. Only `isBlocked` denies. */
@@ -36,7 +38,7 @@ export interface NestThrottlerStorage {
 export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStorage {
   rejectOldThrottler();
   const counter = new Counter("nest-throttler", options);
-  counter.claims.claim();
+  counter.claims.registerLimiter();
   let runningApplications = 0;
 
   return {
@@ -45,18 +47,11 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
       const limit = readLibraryNumber("limit", givenLimit, OLD_VERSION);
       const blockMs = readLibraryNumber("blockDuration", blockDuration);
 
-      const counting = countHit(counter, [throttlerName, key], {
-        windowMs,
-        limit,
-        blockMs,
-        slides: true,
-      });
-
-      // The throttler expects its reset to count down from a first hit, which a sliding window does not record. So a
-      // second count with a limit of 1 serves as that timer. It is cheap, because a cache answers most of its denials.
-      const timing = counter.call("check", [throttlerName, key, "reset"], { windowMs, limit: 1 });
-
-      const [{ allowed, hits, waitMs }, { resetAfterMs }] = await Promise.all([counting, timing]);
+      const rule = { windowMs, limit, blockMs, slides: true };
+      const [{ allowed, hits, waitMs }, { resetAfterMs }] = await Promise.all([
+        countHit(counter, [throttlerName, key], rule),
+        runResetTimer(counter, [throttlerName, key], windowMs),
+      ]);
       return {
         totalHits: allowed ? hits : limit + 1,
         timeToExpire: Math.ceil(resetAfterMs / 1_000),
@@ -78,32 +73,53 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
 }
 
 /**
- * Counts a hit. The throttler starts a new count after a block, whereas our hits stay for their whole window. So if a
- * denial starts a block that is shorter than the window, we remove the hits.
+ * Counts a hit. The throttler starts a new count after a block, whereas our hits stay for their whole window. With a
+ * window of 60 s and a block of 10 s, the key would still be full after its block. So the denial that starts such a
+ * short block also removes the hits.
  */
 async function countHit(
   counter: Counter,
   key: readonly string[],
-  rule: Required<Omit<HitRule, "cost">>,
+  rule: ThrottlerRule,
 ): Promise<{ allowed: boolean; hits: number; waitMs: number }> {
   const { limit, windowMs, blockMs } = rule;
   const decision = await counter.call("check", key, rule);
   const { allowed, hits, retryAfterMs } = decision;
-  const waitMs = retryAfterMs ?? (blockMs || windowMs);
+  const result = { allowed, hits, waitMs: retryAfterMs ?? (blockMs || windowMs) };
 
-  // During an earlier block, the wait is only the rest of it, and so less than `blockMs`.
-  const hasShortBlocks = blockMs > 0 && blockMs < windowMs;
-  const startsShortBlock = !allowed && hasShortBlocks && waitMs >= blockMs;
-  if (!startsShortBlock || !isCounted(decision)) return { allowed, hits, waitMs };
+  const isDeniedByCount = !allowed && isCounted(decision);
+  if (!isDeniedByCount || !startsShortBlock(rule, result.waitMs)) return result;
 
   // With a large limit, a denial may rest on an estimate, and start no block. Only a block denies a cost of 0.
   if (limit > MAX_LOGGED_HITS) {
     const probe = await counter.call("peek", key, { ...rule, cost: 0 });
-    if (probe.allowed) return { allowed, hits, waitMs };
+    if (probe.allowed) return result;
   }
 
-  await counter.call("refund", key, { ...rule, cost: Math.min(Math.floor(limit), MAX_UNITS) });
-  return { allowed, hits, waitMs: blockMs };
+  const allHits = Math.min(Math.floor(limit), MAX_UNITS);
+  await counter.call("refund", key, { ...rule, cost: allHits });
+  return { ...result, waitMs: blockMs };
+}
+
+/**
+ * Whether a denial with this wait has started a block that is shorter than the window. A decision does not show that
+ * directly. But the first denial waits at least for the whole block, and later ones only for the rest of it.
+ */
+function startsShortBlock({ blockMs, windowMs }: ThrottlerRule, waitMs: number): boolean {
+  const hasShortBlocks = blockMs > 0 && blockMs < windowMs;
+  return hasShortBlocks && waitMs >= blockMs;
+}
+
+/**
+ * The throttler expects its reset to count down from a first hit, which a sliding window does not record. So a second
+ * count, a fixed window with a limit of 1, serves as that timer. It is cheap, because a cache answers most denials.
+ */
+function runResetTimer(
+  counter: Counter,
+  key: readonly string[],
+  windowMs: number,
+): Promise<{ resetAfterMs: number }> {
+  return counter.call("check", [...key, "reset"], { windowMs, limit: 1 });
 }
 
 /** Versions 4 and 5 pass only a `ttl`, one in seconds and the other in milliseconds. */
