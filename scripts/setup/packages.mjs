@@ -46,6 +46,12 @@ export function ensureService() {
   ensure("service");
 }
 
+/** Installs the packages of a folder that has its own lock file, such as the site. Ends the process on failure. */
+export function installApart(directory) {
+  const { status } = runNpm([...INSTALL, ...SCOPES.all], directory);
+  if (status !== 0) process.exit(1);
+}
+
 function ensure(scope) {
   if (isInstalled(scope)) return;
 
@@ -100,9 +106,9 @@ function removePackages() {
   for (const path of [...hoisted, ...ofWorkspaces]) rmSync(path, { recursive: true, force: true });
 }
 
-function runNpm(args) {
+function runNpm(args, cwd = root) {
   // Standard output may belong to the calling command, such as `npm pack --json`.
-  const options = { cwd: root, stdio: ["ignore", 2, 2] };
+  const options = { cwd, stdio: ["ignore", 2, 2] };
   const cli = process.env.npm_execpath;
   if (cli?.endsWith("npm-cli.js")) return spawnSync(process.execPath, [cli, ...args], options);
   return spawnSync("npm", args, { ...options, shell: process.platform === "win32" });
