@@ -146,6 +146,8 @@ function startWorker(url: string): Worker {
     "--conditions=@tidegate/source",
     `--import=${RESOLVER}`,
     "--disable-warning=TIDEGATE_STORE_NOT_PERSISTENT",
+    // Some tests empty the store between their cases.
+    "--disable-warning=TIDEGATE_STORE_LOST_DATA",
   ];
   const child = fork(WORKER, [url], { execArgv, stdio: ["ignore", 2, 2, "ipc"] });
   running.add(child);
