@@ -2,6 +2,7 @@
 
 import { type Limiter, TidegateError, type Warning } from "tidegate";
 import {
+  createClosing,
   createReadAll,
   createSystemClock,
   EXACT_KEY_WARNING,
@@ -37,7 +38,7 @@ export function createClient<Name extends string = string>(options: ClientOption
   const reads = new PatientReads();
   const calls = {
     ...createChecks(remote),
-    ...createReservations(remote, (held, result) => waiting.settling(held, result)),
+    ...createReservations(remote, (held, result) => waiting.followSettlement(held, result)),
     describe: remote.describe.bind(remote),
   };
   const waiting: JobScheduler = new JobScheduler(calls, { timer, clock }, { isShared: true });
@@ -93,13 +94,11 @@ export function createClient<Name extends string = string>(options: ClientOption
     deleteGrant: rejectChange,
     deletePolicy: rejectChange,
     ping: () => remote.ping(),
-    onClose: waiting.onClose,
-    close: (closeOptions = {}) =>
-      waiting.close(
-        closeOptions,
-        (warning) => remote.telemetry.onWarning?.(warning),
-        () => remote.close(),
-      ),
+    ...createClosing(
+      waiting,
+      (warning) => remote.telemetry.onWarning?.(warning),
+      () => remote.close(),
+    ),
   };
   return client as Limiter<Name>;
 }

@@ -19,14 +19,14 @@ export class CodePolicies implements PolicyEditor {
     this.#inForce = entries;
     this.#live = live;
     for (const name of entries.grants.policies) this.#setsOverrides.add(name);
-    for (const name of this.#code.written.keys()) this.#apply(name);
+    for (const name of this.#code.listWritten()) this.#apply(name);
   }
 
   /** The same object until the code changes it. */
   get published(): Pick<Publication, "policies" | "setsOverrides"> {
     this.#published ??= {
       policies: Object.fromEntries(
-        Array.from(this.#code.written.keys(), (name) => [name, this.#optionsOf(name)]),
+        this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),
       ),
       setsOverrides: [...this.#setsOverrides].sort(),
     };
@@ -72,7 +72,7 @@ export class CodePolicies implements PolicyEditor {
   }
 
   #optionsOf(name: string): PolicyOptions {
-    const options = this.#code.written.get(name)!;
+    const options = this.#code.named(name)!.written!;
     return { ...options, coordination: this.#code.coordinationOf(name, options) };
   }
 }

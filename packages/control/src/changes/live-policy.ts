@@ -101,7 +101,7 @@ export class LivePolicy {
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
   putInForce(entries: PolicyEntries): void {
-    entries.set(this.name, this.compiled);
+    entries.setCompiled(this.name, this.compiled);
     this.#entries = entries;
   }
 

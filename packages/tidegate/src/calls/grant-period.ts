@@ -1,8 +1,13 @@
 // Decides which calendar window a new grant raises, and until when. A grant gives one key extra units for one period,
 // such as 500 more requests this month.
 //
+// A period ends with the calendar, or at the "billing end" that the caller passes as the option `periodEnd`.
+//
 // The key may change its plan meanwhile, and the same window may be daily in one plan and monthly in another. So a
-// grant has two ends: `period.end` for the window in which it was given, and `periodEnd`, the latest under any plan.
+// grant stores two ends. For a grant on 10 May to a key whose plan is unknown, they are:
+//
+//   period.end   11 May   the "window end", of the daily window in which it was given
+//   periodEnd    1 June   the "latest end", of that window's monthly counterpart in another plan
 
 import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmetic.ts";
 import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
@@ -24,8 +29,8 @@ export interface GrantTerms {
   readonly options: GrantOptions;
   readonly units: number;
   readonly atUs: number;
-  /** The end of the key's billing period, if the caller has passed it. */
-  readonly periodEndUs: number | undefined;
+  /** The end of the key's billing period, if the caller has passed it as `periodEnd`. */
+  readonly billingEndUs: number | undefined;
   /**
    * Whether that end has passed. Applications add their saved grants again after each restart. An expired one raises
    * nothing, so it need not fit the plans, which may have changed since.
@@ -54,51 +59,47 @@ type WindowIdentity = Pick<Grant, "limit" | "ids">;
  * Returns the window that a new grant raises.
  * @throws TidegateError INVALID_OPTION if there is none, if it is ambiguous, or if `periodEnd` does not fit it.
  */
-export function chooseWindow(sets: readonly LimitSet[], terms: GrantTerms): FoundWindow {
-  const { options, atUs, periodEndUs, isExpired } = terms;
+export function chooseWindowToRaise(sets: readonly LimitSet[], terms: GrantTerms): FoundWindow {
+  const { options, atUs, billingEndUs, isExpired } = terms;
   const at = formatInstant(atUs);
-  if (periodEndUs !== undefined && periodEndUs <= atUs) {
+  if (billingEndUs !== undefined && billingEndUs <= atUs) {
     throw optionError("periodEnd", `after the time of the grant, ${at}`, options.periodEnd);
   }
-  if (isExpired) return findWindow(sets, options.limit);
+  if (isExpired) return lookUpWindow(sets, options.limit);
 
   // The key may change its plan. Units that were bought for a month must not go to its daily window by default.
   if (options.limit === undefined && sets.some((set) => windowsOf(set).length > 1)) {
     throw limitError(sets, undefined, "the policy or a plan has several, so name the one to raise");
   }
 
-  const found = findWindow(sets, options.limit);
-  if (periodEndUs !== undefined) {
-    const windows = [found.window, ...findSameWindows(sets, identifyWindow(found))];
-    rejectDistantEnd(windows, periodEndUs - atUs, options);
+  const found = lookUpWindow(sets, options.limit);
+  if (billingEndUs !== undefined) {
+    const windows = [found.window, ...listCounterparts(sets, found)];
+    rejectDistantEnd(windows, billingEndUs - atUs, options);
   }
   return found;
 }
 
-/** @param endUs the end of the grant's period in the window that was found. */
+/** @param windowEndUs the end of the grant's period in the window that was found. */
 export function buildGrant(
-  { units, atUs, periodEndUs }: GrantTerms,
+  { units, atUs, billingEndUs }: GrantTerms,
   limits: KeyLimits,
   found: FoundWindow,
-  endUs: number,
+  windowEndUs: number,
 ): Grant {
-  const identity = identifyWindow(found);
-
-  // If the key's plan is unknown, its next request may name any plan. The grant must last long enough for each.
-  const possibleSets = limits.isPlanKnown ? [limits.current, found.set] : limits.all;
-  const ends = findSameWindows(possibleSets, identity).map((same) => findCalendarEnd(same, atUs));
+  const latestEndUs = billingEndUs ?? findLatestCalendarEnd(limits, found, atUs);
 
   return {
-    ...identity,
+    ...identifyWindow(found),
     units,
     at: formatInstant(atUs),
-    period: { per: found.window.period, end: formatInstant(endUs) },
-    periodEnd: formatInstant(periodEndUs ?? Math.max(...ends)),
+    period: { per: found.window.period, end: formatInstant(windowEndUs) },
+    periodEnd: formatInstant(latestEndUs),
   };
 }
 
 /** Finds a calendar window, preferring earlier sets. Without a name or id, it returns the first one. */
-export function findWindow(sets: readonly LimitSet[], nameOrId: string | undefined): FoundWindow {
+export function lookUpWindow(sets: readonly LimitSet[], nameOrId: string | undefined): FoundWindow {
   const candidates = listWindows(sets);
   const found =
     nameOrId === undefined
@@ -112,19 +113,26 @@ export function findWindow(sets: readonly LimitSet[], nameOrId: string | undefin
 }
 
 /**
- * Returns the end of a grant's period in a window. The caller's `periodEnd` takes precedence over the calendar, unless
- * it is more than one period away: the end of a billing month does not apply to a daily window.
+ * Returns the end of a grant's period in a window. The billing end takes precedence over the calendar, unless it
+ * is more than one period away: the end of a billing month does not apply to a daily window.
  */
-export function findPeriodEnd(window: CalendarWindowLimit, terms: GrantTerms): number {
-  const { atUs, periodEndUs } = terms;
-  const fitsWindow = periodEndUs !== undefined && periodEndUs - atUs <= longestPeriodUs(window);
-  return fitsWindow ? periodEndUs : findCalendarEnd(window, atUs);
+export function findBillingOrCalendarEnd(window: CalendarWindowLimit, terms: GrantTerms): number {
+  const { atUs, billingEndUs } = terms;
+  const fitsWindow = billingEndUs !== undefined && billingEndUs - atUs <= longestPeriodUs(window);
+  return fitsWindow ? billingEndUs : findCalendarEnd(window, atUs);
 }
 
 /** Returns the end of the calendar period that contains `atUs`. */
 export function findCalendarEnd(window: CalendarWindowLimit, atUs: number): number {
   const [_previousStart, _start, end] = window.calendar.boundariesAround(atUs);
   return end!;
+}
+
+function findLatestCalendarEnd(limits: KeyLimits, found: FoundWindow, atUs: number): number {
+  // If the key's plan is unknown, its next request may name any plan. The grant must last long enough for each.
+  const possibleSets = limits.isPlanKnown ? [limits.current, found.set] : limits.all;
+  const windows = listCounterparts(possibleSets, found);
+  return Math.max(...windows.map((window) => findCalendarEnd(window, atUs)));
 }
 
 function longestPeriodUs({ period }: CalendarWindowLimit): number {
@@ -155,7 +163,9 @@ function identifyWindow({ set, window }: FoundWindow): WindowIdentity {
   return { limit: window.id, ids: withSameUnit.map(idPairOf) };
 }
 
-function findSameWindows(sets: readonly LimitSet[], identity: WindowIdentity) {
+/** Returns the window in each of these sets that a grant for `found` would raise. */
+function listCounterparts(sets: readonly LimitSet[], found: FoundWindow) {
+  const identity = identifyWindow(found);
   return sets.flatMap((set) => findGrantedWindow(set, identity) ?? []);
 }
 

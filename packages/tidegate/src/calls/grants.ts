@@ -15,12 +15,12 @@ import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
 import {
   buildGrant,
-  chooseWindow,
+  chooseWindowToRaise,
+  findBillingOrCalendarEnd,
   findCalendarEnd,
-  findPeriodEnd,
-  findWindow,
   type GrantTerms,
   type KeyLimits,
+  lookUpWindow,
 } from "./grant-period.ts";
 import { type Resolved, resolve } from "./requests/resolve-request.ts";
 
@@ -45,10 +45,11 @@ export function addGrant(context: CallContext, request: KeyRequest, options: Gra
     return;
   }
 
-  // An application adds its grants again at every start, when the billing day may have moved. So its `periodEnd` is
-  // more reliable than the calendar.
-  const found = chooseWindow(limits.all, terms);
-  const grant = buildGrant(terms, limits, found, findPeriodEnd(found.window, terms));
+  // A limiter keeps grants only in memory, so an application adds them again at every start. The key's billing day may
+  // have moved since the purchase, and with it the calendar. So a billing end from the caller is more reliable.
+  const found = chooseWindowToRaise(limits.all, terms);
+  const windowEndUs = findBillingOrCalendarEnd(found.window, terms);
+  const grant = buildGrant(terms, limits, found, windowEndUs);
   context.editor.setGrant({ policy: entry.name, key, id: options.id }, grant);
 }
 
@@ -56,7 +57,7 @@ export function addGrant(context: CallContext, request: KeyRequest, options: Gra
  * Like addGrant(), but returns the grant, which the service saves in its log of changes. A retry gets the earlier one.
  * @throws TidegateError as Limiter.addGrant().
  */
-export function readServiceGrant(
+export function buildServiceGrant(
   context: CallContext,
   resolved: Resolved,
   options: GrantOptions,
@@ -70,12 +71,12 @@ export function readServiceGrant(
     return earlier;
   }
 
-  // This grant is computed only once, so the calendar is right. With a daily window, a `periodEnd` of 00:30 would hand
-  // out the units again after midnight. Stop at the boundary.
-  const found = chooseWindow(limits.all, terms);
+  // The service builds a grant once, at the purchase, so the calendar is right and bounds the billing end. With a daily
+  // window, an end at 00:30 would otherwise hand out the units again after midnight.
+  const found = chooseWindowToRaise(limits.all, terms);
   const calendarEndUs = findCalendarEnd(found.window, terms.atUs);
-  const endUs = Math.min(findPeriodEnd(found.window, terms), calendarEndUs);
-  return buildGrant(terms, limits, found, endUs);
+  const windowEndUs = Math.min(findBillingOrCalendarEnd(found.window, terms), calendarEndUs);
+  return buildGrant(terms, limits, found, windowEndUs);
 }
 
 /** See Limiter.deleteGrant(). */
@@ -98,9 +99,9 @@ function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
   const units = positiveInteger("units", options.units, MAX_UNITS);
   const nowUs = context.entries.clock.now();
   const atUs = readTime("at", options.at) ?? nowUs;
-  const periodEndUs = readTime("periodEnd", options.periodEnd);
-  const isExpired = periodEndUs !== undefined && periodEndUs <= nowUs;
-  return { options, units, atUs, periodEndUs, isExpired };
+  const billingEndUs = readTime("periodEnd", options.periodEnd);
+  const isExpired = billingEndUs !== undefined && billingEndUs <= nowUs;
+  return { options, units, atUs, billingEndUs, isExpired };
 }
 
 /** Overrides have an `until`, so callers try it here too. The usual error would suggest `units`, which misleads. */
@@ -152,7 +153,7 @@ function isSameWindow(
   // The key may have gained or lost windows since the first attempt, so a new lookup could reject a valid retry.
   if (nameOrId === undefined || nameOrId === earlier.limit) return true;
 
-  const { set, window } = findWindow(sets, nameOrId);
+  const { set, window } = lookUpWindow(sets, nameOrId);
   return window === findGrantedWindow(set, earlier);
 }
 

@@ -2,6 +2,9 @@
 //
 // A key has a counter, or part, for each unit of its limits, such as requests and tokens. The key may have had another
 // plan before, so these calls change the parts of every unit of its policy, whichever limits are in force.
+//
+// A store converts a key's counts to the limits of each command. Operators rarely name the key's plan, so a command
+// that leaves any count behind first looks up the limits of the key's last charge, and uses those.
 
 import { MEMORY_FULL, TidegateError } from "../errors.ts";
 import type { KeyRequest, Limiter, ResetOptions } from "../limiter.ts";
@@ -32,10 +35,9 @@ export async function reset(
     return [await part.store.run(command)];
   }
 
-  // A reset keeps the total of the previous period, but converting the key to another calendar could lose it. Only
-  // then is it worth reading which limits the key has.
-  const mayLoseTotal = hasCalendarWindow(resolved) && !previous;
-  const list = mayLoseTotal ? await asLastCharged(asked) : asked;
+  // Usually a reset leaves nothing behind. But without `previous`, a calendar window may keep last month's total.
+  const mayLeaveCount = hasCalendarWindow(resolved) && !previous;
+  const list = mayLeaveCount ? await asLastCharged(asked) : asked;
   return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
 }
 
@@ -74,13 +76,7 @@ export async function block(
   const warn = (warning: Warning) => context.warn(warning, "duration");
   const forUs = 1_000 * readBlockMs(duration, context.entries.clock, warn);
   const list = createPartsToChange(context, request);
-
-  const { entry } = list.requests[0]!;
-  if (entry.coordination === "hybrid") {
-    const wrong = `${show(entry.name)} is "hybrid", so other nodes would allow a blocked key on credit`;
-    const remedy = 'block the key with an override, or use coordination "central"';
-    throw invalid({ path: ["policy"], wrong, remedy }, "INVALID_REQUEST");
-  }
+  rejectBlockOnCredit(list.requests[0]!);
 
   if (forUs > 0) await changeAllUnits(list, (part) => ({ kind: "block", part, forUs }));
 }
@@ -89,14 +85,24 @@ export async function unblock(context: CallContext, request: KeyRequest): Promis
   const asked = createPartsToChange(context, request);
   const list = await asLastCharged(asked);
   await changeAllUnits(list, (part) => ({ kind: "unblock", part }));
+  rejectIfStillBlocked(asked.requests[0]!);
+}
 
-  // The block in the store has ended. But the caller must not believe that the key is free if an override blocks it.
-  const { fixed, override } = asked.requests[0]!.target;
-  if (fixed?.allowed === false && override !== undefined) {
-    const wrong = `is still blocked by the override ${show(override)}`;
-    const remedy = "remove that override where it was set, or with `tidegate unblock`";
-    throw invalid({ path: ["key"], wrong, remedy }, "INVALID_REQUEST");
-  }
+function rejectBlockOnCredit({ entry }: Resolved): void {
+  if (entry.coordination !== "hybrid") return;
+
+  const wrong = `${show(entry.name)} is "hybrid", so other nodes would allow a blocked key on credit`;
+  const remedy = 'block the key with an override, or use coordination "central"';
+  throw invalid({ path: ["policy"], wrong, remedy }, "INVALID_REQUEST");
+}
+
+/** The block in the store has ended. But the caller must not believe that the key is free if an override blocks it. */
+function rejectIfStillBlocked({ target }: Resolved): void {
+  if (target.fixed === undefined || target.fixed.allowed) return;
+
+  const wrong = `is still blocked by the override ${show(target.override)}`;
+  const remedy = "remove that override where it was set, or with `tidegate unblock`";
+  throw invalid({ path: ["key"], wrong, remedy }, "INVALID_REQUEST");
 }
 
 function createPartsToChange(context: CallContext, request: KeyRequest): PartList {
@@ -105,7 +111,7 @@ function createPartsToChange(context: CallContext, request: KeyRequest): PartLis
   return list;
 }
 
-/** Returns the key's parts under the plan of its last charge, so that a change converts no count to other limits. */
+/** Returns the key's parts under the plan or the limits of its last charge. */
 async function asLastCharged(asked: PartList): Promise<PartList> {
   // If the store is down, the change that follows reports it.
   const reading = await readKey(asked).catch(() => undefined);

@@ -6,6 +6,7 @@
 
 export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
+export { createClosing } from "../calls/closing.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
 export { Resender } from "../calls/reservations/resender.ts";
 export type { Reservations } from "../calls/reservations/reservations.ts";

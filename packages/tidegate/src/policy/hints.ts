@@ -47,6 +47,11 @@ export interface WaiterHint {
   readonly turnMs?: number | undefined;
 }
 
+/** Returns the hint of a waiter that has given up. Its id has no effect, but the service rejects an empty one. */
+export function createGivenUpHint(deniedBy: string, turnMs: number): WaiterHint {
+  return { id: "-", waitedMs: 0, keepMs: [], deniedBy, turnMs };
+}
+
 /**
  * A waiter yields to an older one only if that is older by this much, or has been denied for this long. Strict turns
  * would leave permits idle after each job.

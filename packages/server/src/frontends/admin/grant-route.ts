@@ -2,10 +2,10 @@
 
 import { countedKey, formatNumber } from "tidegate/internal/options";
 import {
+  buildServiceGrant,
   contextOf,
   findRaised,
   type Grant,
-  readServiceGrant,
   rememberedChoice,
   resolve,
 } from "tidegate/internal/service";
@@ -38,7 +38,12 @@ export async function addGrant(
     const lastLimits = resolve(context, request).target.limits;
     const history = { earlier, lastLimits };
     const resolved = resolve(context, { policy, key });
-    const value = readServiceGrant(context, resolved, { ...options, id, at: nowOf(call) }, history);
+    const value = buildServiceGrant(
+      context,
+      resolved,
+      { ...options, id, at: nowOf(call) },
+      history,
+    );
     return toChanges(log, last ? [] : [{ ...target, value, ...call.by }], policies, nowOf(call));
   });
   const change = showChange(changes.log, changes.log.latest(target)!);

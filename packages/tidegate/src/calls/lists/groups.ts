@@ -8,19 +8,27 @@ import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { recordDecisions } from "../../ports/parts.ts";
 import { type Command, type Group, type Outcome, SPLIT_AGAIN } from "../../ports/store.ts";
 
-/** Runs a command for each group at once, and records the decisions in the parts. Returns each group's outcome. */
+/** A group with the answer of its store. */
+export interface AnsweredGroup {
+  readonly parts: Group;
+  readonly outcome: Outcome;
+}
+
+/** Runs a command for each group at once, and records the decisions in the parts. */
 export function runInGroups(
   parts: Group,
   createCommand: (group: Group) => Command,
-): Awaitable<Outcome[]> {
-  return withGroups(parts, (groups) => {
-    if (groups.length === 1) {
-      const group = groups[0]!;
-      return runGroup(group, createCommand(group));
-    }
+): Awaitable<AnsweredGroup[]> {
+  const run = (group: Group) =>
+    andThen(group[0]!.store.run(createCommand(group)), (outcome) => [
+      { parts: group, outcome: recordDecisions(group, outcome) },
+    ]);
 
-    const answers = groups.map(async (group) => runGroup(group, createCommand(group)));
-    return Promise.all(answers).then((outcomes) => outcomes.flat());
+  return splitAndRun(parts, (groups) => {
+    if (groups.length === 1) return run(groups[0]!);
+
+    const answers = groups.map(async (group) => run(group));
+    return Promise.all(answers).then((answered) => answered.flat());
   });
 }
 
@@ -28,15 +36,15 @@ export function runInGroups(
  * Calls `run` with the groups of these parts. A store may discover only during that call that its server is sharded.
  * It then rejects with SPLIT_AGAIN, and we try once more with its new groups.
  */
-export function withGroups(
+export function splitAndRun<Result>(
   parts: Group,
-  run: (groups: readonly Group[]) => Awaitable<Outcome[]>,
-): Awaitable<Outcome[]> {
-  const outcomes = run(splitIntoGroups(parts));
-  const maySplitAgain = parts.length > 1 && "then" in outcomes;
-  if (!maySplitAgain) return outcomes;
+  run: (groups: readonly Group[]) => Awaitable<Result[]>,
+): Awaitable<Result[]> {
+  const results = run(splitIntoGroups(parts));
+  const asksServer = "then" in results;
+  if (!asksServer || parts.length === 1) return results;
 
-  return Promise.resolve(outcomes).catch(async (error) => {
+  return Promise.resolve(results).catch(async (error) => {
     if (error !== SPLIT_AGAIN) throw error;
     return run(splitIntoGroups(parts));
   });
@@ -53,10 +61,4 @@ export function splitIntoGroups(parts: Group): readonly Group[] {
 
   const byStore = groupBy(parts, (part) => part.store);
   return [...byStore.values()].flatMap(splitIntoGroups);
-}
-
-/** Like runInGroups(), for a call that has only one group. */
-export function runGroup(group: Group, command: Command): Awaitable<Outcome[]> {
-  const { store } = group[0]!;
-  return andThen(store.run(command), (outcome) => [recordDecisions(group, outcome)]);
 }

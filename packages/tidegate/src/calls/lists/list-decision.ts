@@ -25,27 +25,15 @@ import type { Resolved } from "../requests/resolve-request.ts";
 import { isShadow } from "../requests/target.ts";
 import { isReported } from "../waiting/keeps-waiting.ts";
 
-/**
- * Decisions by part. For speed, takes and settlements leave theirs in the parts instead, and those apply to any part
- * that is missing here.
- */
-type PartDecisions = ReadonlyMap<CallPart, Decision>;
-
-/** Returns the decision of a call. */
-export function buildListDecision(list: PartList, given?: PartDecisions): Decision {
-  const decision = list.isList
-    ? combineRequests(list, given)
-    : decideRequest(list.requests[0]!, list, given)!;
-  return withCrossed(decision, collectCrossings(list, given));
+/** Returns the decision of a call, from those that its stores have left in its parts. */
+export function buildListDecision(list: PartList): Decision {
+  const decision = list.isList ? combineRequests(list) : combineParts(list.requests[0]!, list)!;
+  return withCrossed(decision, collectCrossings(list));
 }
 
 /** Like buildListDecision(), and reports the decision to the telemetry, unless a waiting job is going to ask again. */
-export function reportDecision(
-  list: PartList,
-  waiter?: WaiterHint,
-  given?: PartDecisions,
-): Decision {
-  const decision = buildListDecision(list, given);
+export function reportDecision(list: PartList, waiter?: WaiterHint): Decision {
+  const decision = buildListDecision(list);
 
   const { decided, telemetry } = list.context;
   const hasListener = decided !== undefined || telemetry?.alsoCharged !== undefined;
@@ -61,9 +49,9 @@ export function lacksPermit(policy: Policy, decision: Decision | undefined): boo
   return limit?.algorithm === "concurrency";
 }
 
-function combineRequests(list: PartList, given: PartDecisions | undefined): Decision {
+function combineRequests(list: PartList): Decision {
   const { requests } = list;
-  const decisions = requests.map((request) => decideRequest(request, list, given));
+  const decisions = requests.map((request) => combineParts(request, list));
 
   // The lowest rank supplies the numbers. Those of a shadow policy must not reach its clients.
   const rank = (decision: Decision, index: number) =>
@@ -72,16 +60,12 @@ function combineRequests(list: PartList, given: PartDecisions | undefined): Deci
 }
 
 /** Returns undefined if the request was not decided, because another one of its list was denied. */
-function decideRequest(
-  resolved: Resolved,
-  list: PartList,
-  given: PartDecisions | undefined,
-): Decision | undefined {
+function combineParts(resolved: Resolved, list: PartList): Decision | undefined {
   const { entry, target, parts } = resolved;
   if (target.fixed !== undefined) return target.fixed;
 
-  const ofParts = parts.length === 1 ? decidePart(parts[0]!, given) : combineUnits(parts, given);
-  const decision = ofParts ?? findDenialOfKey(resolved, list, given);
+  const ofParts = parts.length === 1 ? readPart(parts[0]!) : combineUnits(parts);
+  const decision = ofParts ?? findDenialOfKey(resolved, list);
   if (decision === undefined) return undefined;
 
   // No wait helps under an override's limits, but the limits after it may allow the cost.
@@ -92,11 +76,8 @@ function decideRequest(
   return decision.policy === entry.name ? decision : { ...decision, policy: entry.name };
 }
 
-function combineUnits(
-  parts: readonly CallPart[],
-  given: PartDecisions | undefined,
-): Decision | undefined {
-  const decisions = parts.map((part) => decidePart(part, given));
+function combineUnits(parts: readonly CallPart[]): Decision | undefined {
+  const decisions = parts.map(readPart);
   const isUndecided =
     decisions.includes(undefined) && !decisions.some((decision) => decision?.allowed === false);
   if (isUndecided) return undefined;
@@ -106,50 +87,39 @@ function combineUnits(
 }
 
 /** Looks under all units of the request's policy, because a node may have cached the key's block for another unit. */
-function findDenialOfKey(
-  { entry, key }: Resolved,
-  list: PartList,
-  given: PartDecisions | undefined,
-): Decision | undefined {
+function findDenialOfKey({ entry, key }: Resolved, list: PartList): Decision | undefined {
   for (const part of list.parts) {
-    const decision = decisionOf(part, given);
+    const { decision } = part;
     const isDenialOfKey =
       decision?.allowed === false &&
       part.key === key &&
       withoutUnit(part.policy.name) === entry.name;
-    if (isDenialOfKey) return toPublic(decision);
+    if (isDenialOfKey) return withoutInternals(decision);
   }
   return undefined;
 }
 
-function decidePart(part: CallPart, given: PartDecisions | undefined): Decision | undefined {
-  const answer = decisionOf(part, given);
+/** Returns the decision of a part as the caller should see it. */
+function readPart({ policy, decision: answer }: CallPart): Decision | undefined {
   if (answer === undefined) return undefined;
 
-  const decision = toPublic(answer);
-  if (!part.policy.hasPermits || !lacksPermit(part.policy, decision)) return decision;
+  const decision = withoutInternals(answer);
+  if (!policy.hasPermits || !lacksPermit(policy, decision)) return decision;
 
   // The store returns the time until a permit expires. Most are released long before that, so give a short hint.
   const retryAfterMs = Math.min(decision.retryAfterMs!, HELD_RETRY_US / 1_000);
   return { ...decision, retryAfterMs, onlyHeld: true };
 }
 
-function decisionOf(part: CallPart, given: PartDecisions | undefined): Decision | undefined {
-  return given?.get(part) ?? part.decision;
-}
-
 /** Several requests may share a part, so crossed thresholds appear only once, in the decision of the whole call. */
-function toPublic(decision: Decision): Decision {
+function withoutInternals(decision: Decision): Decision {
   return withCrossed(withoutStoreFields(decision));
 }
 
-function collectCrossings(
-  { parts, requests }: PartList,
-  given: PartDecisions | undefined,
-): Crossing[] | undefined {
+function collectCrossings({ parts, requests }: PartList): Crossing[] | undefined {
   let crossings: Crossing[] | undefined;
   for (const part of parts) {
-    const crossed = decisionOf(part, given)?.crossed;
+    const crossed = part.decision?.crossed;
     if (crossed === undefined) continue;
 
     // A settlement also has parts for units whose limits are not in force. They belong to no request.

@@ -7,7 +7,8 @@
 import { TidegateError } from "../../errors.ts";
 import { denies, recordDecisions } from "../../ports/parts.ts";
 import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
-import { type TakenGroup, undoGroups } from "./undo-groups.ts";
+import type { AnsweredGroup } from "./groups.ts";
+import { undoGroups } from "./undo-groups.ts";
 
 /** A refund needs the receipt of its charge, so receipts must outlive the wait for the slowest group. */
 const RECEIPT_TTL_US = 60_000_000;
@@ -24,7 +25,7 @@ export async function takeGroups(
 ): Promise<Outcome[]> {
   // A rollback must cover every group that was charged, so a failure must not end the wait for the other answers.
   const errors: unknown[] = [];
-  const tryGroup = async (parts: Group): Promise<TakenGroup | undefined> => {
+  const tryGroup = async (parts: Group): Promise<AnsweredGroup | undefined> => {
     try {
       const outcome = await parts[0]!.store.run(createTake(parts, allParts, options));
       recordDecisions(parts, outcome);
@@ -37,7 +38,7 @@ export async function takeGroups(
 
   // The smallest limit is usually the caller's own, and the larger ones are shared. Ask it first, so that a caller who
   // is over its limit never ties up units that others need.
-  let smallest: TakenGroup | undefined;
+  let smallest: AnsweredGroup | undefined;
   if (!mustAskEveryGroup(options)) {
     smallest = await tryGroup(findSmallest(groups));
     if (smallest === undefined) throw errors[0];
@@ -69,9 +70,13 @@ function createTake(parts: Group, allParts: Group, options: TakeOptions): Comman
  * record or a permit there, if denied requests are charged, or if the caller needs a position in each queue.
  */
 function mustAskEveryGroup(options: TakeOptions): boolean {
-  const { isOnce = true, chargeDenied = false, waiter } = options;
-  const mayBeRetry = hasIdempotencyKey(options) || !isOnce;
-  return mayBeRetry || chargeDenied || waiter !== undefined;
+  const { chargeDenied = false, waiter } = options;
+  return mayBeRetry(options) || chargeDenied || waiter !== undefined;
+}
+
+/** A reservation of permits alone has no record. It sets `isOnce` to false if the caller has chosen its id. */
+function mayBeRetry(options: TakeOptions): boolean {
+  return hasIdempotencyKey(options) || options.isOnce === false;
 }
 
 function needsRollback(allParts: Group, errors: readonly unknown[], options: TakeOptions): boolean {

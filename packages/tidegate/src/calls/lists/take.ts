@@ -4,10 +4,10 @@
 // Takes are on the path of checks. For speed, they write each decision into its part instead of building a result.
 
 import type { Decision } from "../../decisions/decision.ts";
-import type { Awaitable } from "../../ports/awaitable.ts";
+import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { isPlainTake, recordDecisions } from "../../ports/parts.ts";
 import type { CallPart, Group, Outcome, Part, TakeOptions } from "../../ports/store.ts";
-import { runGroup, withGroups } from "./groups.ts";
+import { splitAndRun } from "./groups.ts";
 import { takeGroups } from "./take-groups.ts";
 
 /** Takes all parts or none, and returns the outcome of each group that was asked. It may sort `parts`. */
@@ -19,11 +19,12 @@ export function take(parts: CallPart[], options: TakeOptions): Awaitable<Outcome
   const { record } = options;
   if (record !== undefined && !record.fresh) parts.sort(byPolicyAndKey);
 
-  return withGroups(parts, (groups) => {
+  return splitAndRun(parts, (groups) => {
     if (groups.length === 1) {
       const group = groups[0]!;
       const receiptUs = record?.ttlUs ?? 0;
-      return runGroup(group, { kind: "take", parts: group, receiptUs, ...options });
+      const answer = group[0]!.store.run({ kind: "take", parts: group, receiptUs, ...options });
+      return andThen(answer, (outcome) => [recordDecisions(group, outcome)]);
     }
 
     // Memory has no slots. If it can decide, as from a cached denial or from credit, no rollback is needed.

@@ -1,29 +1,22 @@
 // Rolls back a call that was charged in some stores or Redis Cluster slots, but was denied or failed in another.
 //
-// A part is one counter of the call, and a group is the parts in one such place. For each part that it has charged, a
-// store has returned a receipt, with which exactly those units can be given back.
+// A part is one counter of the call, and a group is the parts in one such place. A successful take has up to three
+// effects in a group, and each has its own way back:
+//
+//   it removes a waiting job's position in the queue   →  restorePosition()
+//   it charges units, and returns a receipt for them   →  refund()
+//   it grants the permit of a concurrency limit        →  releasePermit()
 
-import { type Decision, denialTtlUs, isCounted, withCrossed } from "../../decisions/decision.ts";
-import { type Crossing, stillReached } from "../../policy/crossings.ts";
+import { type Decision, denialTtlUs } from "../../decisions/decision.ts";
+import { stillReached } from "../../policy/crossings.ts";
 import { MAX_ID_LENGTH } from "../../policy/request.ts";
-import { denies } from "../../ports/parts.ts";
 import type { CallPart, Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
-
-/** A group with the answer of its store. */
-export interface TakenGroup {
-  readonly parts: Group;
-  readonly outcome: Outcome;
-}
+import { correctDecisions, type StandingCrossings } from "./correct-decisions.ts";
+import type { AnsweredGroup } from "./groups.ts";
 
 interface Rollback extends TakeOptions {
   /** How long a retry under the call's id must be denied. */
   readonly deniedUs: number;
-}
-
-/** The thresholds that a part has crossed, and that are still reached after its refund. */
-interface StandingCrossings {
-  readonly part: CallPart;
-  readonly crossed: readonly Crossing[];
 }
 
 /**
@@ -32,15 +25,16 @@ interface StandingCrossings {
  */
 export async function undoGroups(
   allParts: Group,
-  groups: readonly TakenGroup[],
+  groups: readonly AnsweredGroup[],
   options: TakeOptions,
 ): Promise<Map<CallPart, Decision>> {
+  // A retry must be denied for as long as the longest denial of this call is recorded.
   const denialTtls = allParts.map(({ decision }) => denialTtlUs(decision?.retryAfterMs ?? null));
   const rollback = { ...options, deniedUs: Math.max(...denialTtls) };
 
-  // Each function sends its command at once, so a store receives them in this order.
+  // Each function sends its command at once. So the position is back before the units, which a younger job could take.
   const steps = groups.flatMap((group) => [
-    requeueWaiter(group, rollback),
+    restorePosition(group, rollback),
     ...group.parts.map((_, index) => refund(group, index, rollback)),
     releasePermit(group, rollback),
   ]);
@@ -53,21 +47,27 @@ export async function undoGroups(
 }
 
 /**
- * A successful take has ended the positions of a waiting job in this group's queues. To get them again before the units
- * are back, we ask for a cost that is never allowed.
+ * A store has no command that only records a waiter: it does so whenever it denies one. So we provoke a denial, which
+ * takes nothing. Under a limit of 10, for example, we ask for 11 units.
  */
-async function requeueWaiter({ parts, outcome }: TakenGroup, { waiter }: Rollback): Promise<void> {
-  const impossibleParts = parts
-    .filter(({ policy, keepUs }) => keepUs && Number.isFinite(policy.maxCost))
-    .map((part) => ({ ...part, cost: part.policy.maxCost + 1 }));
-
-  if (outcome.done && impossibleParts.length > 0) {
-    await parts[0]!.store.run({ kind: "take", parts: impossibleParts, waiter });
+async function restorePosition({ parts, outcome }: AnsweredGroup, { waiter }: Rollback) {
+  const toDeny = parts.filter(hadPosition).map(withExcessiveCost);
+  if (outcome.done && toDeny.length > 0) {
+    await parts[0]!.store.run({ kind: "take", parts: toDeny, waiter });
   }
 }
 
+/** Limits without a maximum cost never deny, so nobody waits for them. */
+function hadPosition({ policy, keepUs = 0 }: CallPart): boolean {
+  return keepUs > 0 && Number.isFinite(policy.maxCost);
+}
+
+function withExcessiveCost(part: CallPart): CallPart {
+  return { ...part, cost: part.policy.maxCost + 1 };
+}
+
 async function refund(
-  { parts, outcome }: TakenGroup,
+  { parts, outcome }: AnsweredGroup,
   index: number,
   { record, deniedUs }: Rollback,
 ): Promise<StandingCrossings | undefined> {
@@ -80,8 +80,7 @@ async function refund(
     // The take's id must now answer with a denial. Otherwise a retry could be allowed without a charge, because the
     // group that denied may have no record of it.
     const undoes = { first: parts[0]!, id: record.id, deniedUs, ttlUs: record.ttlUs };
-    // The refund has an idempotency key of its own. The padding makes it longer than any id of a caller.
-    const id = `${"back".padEnd(MAX_ID_LENGTH)}${outcome.at} ${part.policy.name} ${record.id}`;
+    const id = createRefundId(record.id, part, outcome);
     give = { ...give, undoes, record: { ...record, id } };
   }
 
@@ -92,47 +91,21 @@ async function refund(
   return { part, crossed: stillReached(part.decision?.crossed ?? [], part.policy, levels[0]!) };
 }
 
-async function releasePermit({ parts, outcome }: TakenGroup, { permit }: Rollback): Promise<void> {
+/**
+ * Two retries of a call may both get its recorded receipt, and both roll back. So the refund has an idempotency key,
+ * which is the same for both. It shares the store with the ids of callers, but its prefix makes it too long for one.
+ */
+function createRefundId(takeId: string, { policy }: CallPart, { at }: Outcome): string {
+  const prefix = "back".padEnd(MAX_ID_LENGTH);
+  return `${prefix}${at} ${policy.name} ${takeId}`;
+}
+
+async function releasePermit(
+  { parts, outcome }: AnsweredGroup,
+  { permit }: Rollback,
+): Promise<void> {
   const isHeld = parts.some(({ policy }, index) => policy.hasPermits && outcome.receipts[index]);
   if (isHeld && permit !== undefined) {
     await parts[0]!.store.run({ kind: "settle", parts, id: permit });
   }
-}
-
-function correctDecisions(
-  allParts: Group,
-  groups: readonly TakenGroup[],
-  standing: readonly StandingCrossings[],
-): Map<CallPart, Decision> {
-  const afterRefund = new Map(standing.map(({ part, crossed }) => [part, crossed]));
-  const crossed = allParts.flatMap((part) => afterRefund.get(part) ?? part.decision?.crossed ?? []);
-
-  // Thresholds that stay crossed must still be reported, once: the first denial gets them all.
-  const stale = findStaleParts(groups);
-  const current = allParts.filter((part) => !stale.has(part));
-  const firstDenied = current.find(denies);
-
-  const corrected = new Map<CallPart, Decision>();
-  for (const part of current) {
-    if (part.decision === undefined) continue;
-    corrected.set(part, withCrossed(part.decision, part === firstDenied ? crossed : []));
-  }
-  return corrected;
-}
-
-/** Only the groups that denied still have true numbers. A degraded decision stays too, because it shows an outage. */
-function findStaleParts(groups: readonly TakenGroup[]): Set<CallPart> {
-  const denying = groups.filter(({ parts }) => parts.some(denies));
-
-  // A group may only repeat the denial that an earlier rollback has recorded. It then has no list of receipts, and a
-  // new denial is preferred.
-  const newlyDenying = denying.filter(({ outcome }) => outcome.receipts.length > 0);
-  const current = new Set(newlyDenying.length > 0 ? newlyDenying : denying);
-
-  const others = groups.filter((group) => !current.has(group)).flatMap(({ parts }) => parts);
-  return new Set(others.filter(({ decision }) => !isDegraded(decision)));
-}
-
-function isDegraded(decision: Decision | undefined): boolean {
-  return decision !== undefined && (decision.source === "fallback" || !isCounted(decision));
 }

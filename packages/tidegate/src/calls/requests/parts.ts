@@ -7,6 +7,7 @@
 //
 // A `Policy` here is the store's view: only the limits of one unit.
 
+import type { Decision } from "../../decisions/decision.ts";
 import type { CheckRequest, KeyRequest, Requests } from "../../limiter.ts";
 import type { QueueHints } from "../../policy/hints.ts";
 import { costOf } from "../../policy/limit-set.ts";
@@ -133,6 +134,21 @@ export class PartList {
     for (const request of this.requests) {
       if (request.parts[0]?.policy.blockUs) this.addOtherUnits(request);
     }
+  }
+
+  /** Returns a copy in which these parts have other decisions, such as those of a peek. */
+  withDecisions(decisions: ReadonlyMap<CallPart, Decision>): PartList {
+    const copy = new PartList(this.context, this.isList, this.#maxQueueMs);
+    const copies = new Map<CallPart, CallPart>();
+    for (const part of this.parts) {
+      copies.set(part, { ...part, decision: decisions.get(part) ?? part.decision });
+    }
+
+    copy.parts.push(...copies.values());
+    for (const resolved of this.requests) {
+      copy.requests.push({ ...resolved, parts: resolved.parts.map((part) => copies.get(part)!) });
+    }
+    return copy;
   }
 
   #create(policy: Policy, { entry, key }: Resolved): CallPart {

@@ -16,8 +16,6 @@ import { type CompiledPolicy, compilePolicy } from "../../policy/compile-policy.
 import { validateCoordination } from "../../policy/coordination-rules.ts";
 import { type GrantName, GrantTable } from "../../policy/grants/grant-table.ts";
 import type { Grant } from "../../policy/grants/granted-window.ts";
-import type { LimitSet } from "../../policy/limit-set.ts";
-import { OverrideTable } from "../../policy/overrides/override-table.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import { limitSetsOf } from "../../policy/plans.ts";
 import {
@@ -27,14 +25,13 @@ import {
   type PolicyOptions,
 } from "../../policy/policy-options.ts";
 import { requestError } from "../../policy/request.ts";
-import { findUnevenSplit } from "../../policy/shares/uneven-split.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { SharedStore } from "../../ports/shared-store.ts";
 import type { PolicyStore } from "../../ports/store.ts";
 import type { InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { describePolicy } from "./describe-policy.ts";
-import { createEntry, type PolicyEntry } from "./policy-entry.ts";
-import { findTarget, isShadow, type Target } from "./target.ts";
+import { createEntry, type PolicyEntry, type PolicyForms } from "./policy-entry.ts";
+import { hasChoice, isShadow, type Target, TargetFinder } from "./target.ts";
 
 export interface PolicyEntriesOptions {
   /** The coordination of policies that set none. */
@@ -49,36 +46,32 @@ export interface PolicyEntriesOptions {
 }
 
 /** The edits that an application can make. */
-export interface PolicyEditor extends Pick<PolicyEntries, "setOverride" | "setGrant" | "delete"> {
-  set(name: string, options: PolicyOptions): void;
+export type PolicyEditor = Pick<PolicyEntries, "set" | "setOverride" | "setGrant" | "delete">;
+
+/** Informs the rest of the limiter when a policy begins or ceases to decide requests. */
+interface Activation {
+  activate(entry: PolicyEntry, replaced: PolicyEntry | undefined): void;
+  retire(entry: PolicyEntry): void;
 }
 
 export class PolicyEntries {
-  /** The options of each policy as they were written. A policy that was set in its compiled form has none. */
-  readonly written = new Map<string, PolicyOptions>();
   readonly grants = new GrantTable();
+  readonly targets: TargetFinder;
   /** Called after an edit. If that concerns only one key or pattern, the argument has its "policy:key". */
   onEdit: ((keys?: readonly string[]) => void) | undefined;
 
   readonly #options: PolicyEntriesOptions;
+  readonly #activation: Activation;
   readonly #entries = new Map<string, PolicyEntry>();
-  readonly #compiled = new Map<string, CompiledPolicy>();
+  readonly #describe = memoize(describePolicy);
   #defaultName: string | undefined;
   #generation = 0;
-  /** A copy decides no requests, so its edits must not reach the stores. */
-  #isCopy = false;
 
-  readonly #describe = memoize(describePolicy);
-  readonly #warnOfUnmatchedOverride = onceForEach(({ name }: PolicyEntry) => {
-    this.#options.warn(unmatchedWarning(name));
-  });
-  readonly #warnOfUnevenSplit = onceForEach((limits: LimitSet) => {
-    const warning = findUnevenSplit(limits);
-    if (warning !== undefined) this.#options.warn(warning, limits.base.name);
-  });
-
-  constructor(options: PolicyEntriesOptions) {
+  /** @param activation by default, that of policies which decide requests. */
+  constructor(options: PolicyEntriesOptions, activation?: Activation) {
     this.#options = options;
+    this.targets = new TargetFinder(this.grants, options.clock, options.warn);
+    this.#activation = activation ?? createActivation(this.targets, options.telemetry);
   }
 
   /** The wall clock, by which overrides and grants end. */
@@ -107,29 +100,15 @@ export class PolicyEntries {
     return name === undefined ? undefined : this.#entries.get(name);
   }
 
-  /** Whether an override applies to a key now, or a grant may. */
-  isOverridden({ name, overrides }: PolicyEntry, key: string): boolean {
-    const hasGrants = this.grants.policies.size > 0 && this.grants.of(name, key).size > 0;
-    return hasGrants || (overrides.size > 0 && overrides.appliesTo(key, this.#options.clock));
+  /** Returns the limits that decide a request. See TargetFinder.find(). */
+  target(entry: PolicyEntry, request: KeyRequest, cost?: Cost): Target {
+    return this.targets.find(entry, request, cost);
   }
 
-  /**
-   * Returns the limits that decide a request, after its plan, the key's override and its grants.
-   * @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits.
-   */
-  target(entry: PolicyEntry, request: KeyRequest, cost: Cost = 0): Target {
-    const isChosen = hasChoice(request);
-    const hasExceptions = entry.overrides.size > 0 || this.grants.policies.has(entry.name);
-    if (!isChosen && !hasExceptions) return entry;
-
-    const chosen = isChosen ? entry.choose(request) : entry.limits;
-    // Only overrides and grants depend on the time, so other requests save reading the clock.
-    const nowUs = hasExceptions ? this.#options.clock.now() : 0;
-    const target = findTarget(entry, this.grants, { key: request.key, chosen, cost, nowUs });
-
-    if (target.isUnmatched) this.#warnOfUnmatchedOverride(entry);
-    if (chosen.base.partOf !== undefined) this.#warnOfUnevenSplit(target.limits);
-    return target;
+  /** Returns the names of the policies that were set from options, rather than in their compiled form. */
+  listWritten(): string[] {
+    const entries = [...this.#entries.values()];
+    return entries.filter(({ written }) => written !== undefined).map(({ name }) => name);
   }
 
   /** See Limiter.describe(). */
@@ -141,7 +120,11 @@ export class PolicyEntries {
     }
 
     const entry = this.find(name);
-    const { fixed, limits } = this.target(entry, { key, plan: choice.plan, limits: choice.limits });
+    const { fixed, limits } = this.target(entry, {
+      key,
+      plan: choice.plan,
+      limits: choice.limits,
+    });
     if (fixed === undefined) return this.#describe(limits);
 
     // An override blocks the key or makes it unlimited, so no limit applies.
@@ -157,12 +140,15 @@ export class PolicyEntries {
     return validateCoordination(field, options?.coordination) ?? this.#options.coordination;
   }
 
-  /** Returns entries with the same policies, and no default. Both share a policy's overrides until one replaces it. */
+  /**
+   * Returns entries with the same policies, and no default. They decide no requests, so their edits do not reach the
+   * stores. Both share a policy's overrides until one replaces it.
+   */
   copy(): PolicyEntries {
-    const copy = new PolicyEntries(this.#options);
-    copy.#isCopy = true;
-    for (const [name, compiled] of this.#compiled) copy.set(name, compiled);
-    for (const [name, options] of this.written) copy.written.set(name, options);
+    const copy = new PolicyEntries(this.#options, { activate() {}, retire() {} });
+    for (const { name, compiled, written } of this.#entries.values()) {
+      copy.#install(name, { compiled, written });
+    }
     return copy;
   }
 
@@ -170,26 +156,15 @@ export class PolicyEntries {
    * Adds or replaces a policy.
    * @throws TidegateError INVALID_OPTION
    */
-  set(name: string, policy: PolicyOptions | CompiledPolicy): void {
-    const compiled = isCompiled(policy) ? policy : this.#compile(name, policy);
-    if (compiled.limits.base.name !== name) {
-      throw optionError("name", "the name of the compiled policy", name);
-    }
+  set(name: string, options: PolicyOptions): void {
+    this.#install(name, { compiled: this.#compile(name, options), written: options });
+  }
 
-    const coordination = validateWord("coordination", compiled.coordination, COORDINATIONS);
-    const store = this.#options.storeOf(coordination);
-    const replaced = this.#entries.get(name);
-    const entry = createEntry(compiled, { store, coordination }, replaced);
-    if (!this.#isCopy) this.#prepareForRequests(entry, replaced);
-
-    if (!isCompiled(policy)) {
-      this.written.set(name, policy);
-    } else if (compiled !== this.#compiled.get(name)) {
-      this.written.delete(name);
-    }
-    this.#compiled.set(name, compiled);
-    this.#entries.set(name, entry);
-    this.#announceEdit();
+  /** Like set(), for a policy that the service or a dashboard has compiled. */
+  setCompiled(name: string, compiled: CompiledPolicy): void {
+    const current = this.#entries.get(name);
+    const written = current?.compiled === compiled ? current.written : undefined;
+    this.#install(name, { compiled, written });
   }
 
   /** See Limiter.deletePolicy(). */
@@ -200,10 +175,8 @@ export class PolicyEntries {
     const entry = this.#entries.get(name);
     if (entry === undefined) throw this.#unknownPolicyError(name);
 
-    if (!this.#isCopy) entry.store.forget?.(name);
+    this.#activation.retire(entry);
     this.#entries.delete(name);
-    this.#compiled.delete(name);
-    this.written.delete(name);
     this.#generation += 1;
   }
 
@@ -221,7 +194,7 @@ export class PolicyEntries {
 
   /** See Limiter.setOverride(). */
   setOverride(name: string, key: string, given: readonly KeyOverride[], dryRun: boolean): void {
-    const overrides = this.#compiled.get(name)?.overrides;
+    const overrides = this.#entries.get(name)?.overrides;
     if (overrides === undefined) throw this.#unknownPolicyError(name);
     validateOverrideArguments(key, given);
 
@@ -238,8 +211,8 @@ export class PolicyEntries {
 
   /** Sets overrides that OverrideTable.pin() has returned, perhaps under an earlier version of the policy. */
   setPinned(name: string, key: string, pinned: readonly OverrideOptions[]): void {
-    const compiled = this.#compiled.get(name)!;
-    const { overrides } = compiled;
+    const entry = this.#entries.get(name)!;
+    const { overrides } = entry;
     const unitsBefore = overrides.units.size;
 
     overrides.set(key, pinned);
@@ -248,7 +221,7 @@ export class PolicyEntries {
 
     // The entry lists all units, so a new one needs a new entry. Its limits are the same objects, so other keys keep
     // their cached denials.
-    if (overrides.units.size > unitsBefore) this.set(name, compiled);
+    if (overrides.units.size > unitsBefore) this.#install(name, entry);
   }
 
   /** Replaces a grant; undefined deletes it. */
@@ -264,7 +237,7 @@ export class PolicyEntries {
     const compiled = compilePolicy(name, completed, { coordination, region });
 
     // The overrides of setOverride() outlive a new version of their policy.
-    const earlier = this.#compiled.get(name);
+    const earlier = this.#entries.get(name);
     if (earlier !== undefined) {
       const unmatched = compiled.overrides.inherit(earlier.overrides, clock.now());
       if (unmatched !== undefined) warn(unmatchedWarning(name, unmatched));
@@ -272,13 +245,20 @@ export class PolicyEntries {
     return compiled;
   }
 
-  #prepareForRequests(entry: PolicyEntry, replaced: PolicyEntry | undefined): void {
-    const { name, limits, plans, store } = entry;
-    for (const set of limitSetsOf(limits, plans)) this.#warnOfUnevenSplit(set);
+  #install(name: string, forms: PolicyForms): void {
+    const { compiled } = forms;
+    if (compiled.limits.base.name !== name) {
+      throw optionError("name", "the name of the compiled policy", name);
+    }
 
-    if (replaced?.store !== store) replaced?.store.forget?.(name);
-    for (const policy of limits.policies) store.use?.(policy);
-    this.#options.telemetry?.policySet?.(name);
+    const coordination = validateWord("coordination", compiled.coordination, COORDINATIONS);
+    const store = this.#options.storeOf(coordination);
+    const replaced = this.#entries.get(name);
+    const entry = createEntry(forms, { store, coordination }, replaced);
+
+    this.#activation.activate(entry, replaced);
+    this.#entries.set(name, entry);
+    this.#announceEdit();
   }
 
   #announceEdit(keys?: readonly string[]): void {
@@ -296,6 +276,21 @@ export class PolicyEntries {
     const message = unknownName("policy", name, "this limiter", [...this.#entries.keys()]);
     return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
   }
+}
+
+function createActivation(targets: TargetFinder, telemetry?: InternalTelemetry): Activation {
+  return {
+    activate({ name, limits, plans, store }, replaced) {
+      for (const set of limitSetsOf(limits, plans)) targets.warnOfUnevenSplit(set);
+
+      if (replaced?.store !== store) replaced?.store.forget?.(name);
+      for (const policy of limits.policies) store.use?.(policy);
+      telemetry?.policySet?.(name);
+    },
+    retire({ name, store }) {
+      store.forget?.(name);
+    },
+  };
 }
 
 /** If a policy uses the shared store, it gets the store's defaults for the options that it leaves out. */
@@ -322,22 +317,6 @@ function validateOverrideArguments(key: unknown, overrides: readonly unknown[]):
       throw optionError("override", 'an object such as { plan: "pro" }, or undefined', override);
     }
   }
-}
-
-/** Returns a function that runs `action` only the first time that it gets an object. */
-function onceForEach<Key extends object>(action: (key: Key) => void): (key: Key) => void {
-  return memoize((key: Key) => {
-    action(key);
-    return true;
-  });
-}
-
-function hasChoice({ plan, limits }: LimitChoice): boolean {
-  return plan !== undefined || limits !== undefined;
-}
-
-function isCompiled(policy: PolicyOptions | CompiledPolicy): policy is CompiledPolicy {
-  return policy?.overrides instanceof OverrideTable;
 }
 
 function hasKey(override: KeyOverride): override is OverrideOptions {

@@ -12,12 +12,19 @@ import type { LimitSet } from "../../policy/limit-set.ts";
 import type { OverrideTable } from "../../policy/overrides/override-table.ts";
 import { createChooser, limitSetsOf, type Plans } from "../../policy/plans.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type { CoordinationName } from "../../policy/policy-options.ts";
+import type { CoordinationName, PolicyOptions } from "../../policy/policy-options.ts";
 import type { PolicyStore } from "../../ports/store.ts";
-import type { Target } from "./target.ts";
+import type { CountedTarget } from "./target.ts";
 
-/** An entry is also the Target of a request without a plan or an override. That saves an object for each. */
-export interface PolicyEntry extends Target {
+/** The earlier forms of a policy. */
+export interface PolicyForms {
+  /** Undefined if the limiter has received the policy in its compiled form. */
+  readonly written: PolicyOptions | undefined;
+  readonly compiled: CompiledPolicy;
+}
+
+/** An entry is also the target of a request without a plan or an override. That saves an object for each. */
+export interface PolicyEntry extends PolicyForms, CountedTarget {
   readonly name: string;
   readonly coordination: CoordinationName;
   readonly store: PolicyStore;
@@ -39,10 +46,12 @@ export interface PolicyEntry extends Target {
 
 /** @param replaced the entry that the policy has had so far. */
 export function createEntry(
-  { limits, plans, overrides, rejectChoice }: CompiledPolicy,
+  { written, compiled }: PolicyForms,
   { store, coordination }: Pick<PolicyEntry, "store" | "coordination">,
   replaced: PolicyEntry | undefined,
 ): PolicyEntry {
+  const { limits, plans, overrides, rejectChoice } = compiled;
+  // Some coordinations allow no choice of limits. The compiled policy then brings a function that throws.
   const choose = rejectChoice ?? createChooser(limits, plans);
 
   // Keys may still have counts in the units of the replaced entry, unless the policy has moved to another store.
@@ -66,6 +75,8 @@ export function createEntry(
     units,
     plans,
     choose,
+    written,
+    compiled,
   };
 }
 

@@ -46,7 +46,7 @@ export function resolve(
 
   let target = entries.target(entry, request, cost);
 
-  // If an override's limits are too small for the cost, the target has the time until other limits could allow it. A
+  // If an override's limits are too small for the cost, `laterMs` is the time until other limits could allow it. A
   // list is charged as one, so that time depends on the cost of all its requests for the key.
   if (target.override !== undefined && typeof cost === "number") {
     const earlierCost = sumCostsOfKey(earlier, entry, key);

@@ -6,35 +6,49 @@
 //   3. Grants add extra units to the calendar windows of the result.
 
 import { createBlocked, createUnlimited, type Decision } from "../../decisions/decision.ts";
-import type { Cost } from "../../limiter.ts";
+import type { Cost, KeyRequest, LimitChoice } from "../../limiter.ts";
+import { memoize } from "../../platform/memoize.ts";
 import { countedKey } from "../../policy/counted-key.ts";
 import type { GrantTable } from "../../policy/grants/grant-table.ts";
 import { couldAllow, type LimitSet } from "../../policy/limit-set.ts";
 import type { OverrideTable } from "../../policy/overrides/override-table.ts";
+import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import type { Plans } from "../../policy/plans.ts";
+import { findUnevenSplit } from "../../policy/shares/uneven-split.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Warning } from "../../ports/telemetry.ts";
 
-export interface Target {
-  /** If the decision is fixed, these are the limits that the key would have without the override. */
+export type Target = CountedTarget | FixedTarget;
+
+/** A store decides the request, under these limits. */
+export interface CountedTarget {
   readonly limits: LimitSet;
-  /** The decision, if an override blocks the key or makes it unlimited. */
-  readonly fixed: Decision | undefined;
-  /** The key or pattern of the override that applies. */
+  readonly fixed: undefined;
+  /** The key or pattern of the override that applies, if any. */
   readonly override: string | undefined;
-  /** Only if the override's limits are too small for the cost: milliseconds until others apply that could allow it. */
+  /** Set if the override's limits are too small for the cost: milliseconds until others apply that could allow it. */
   readonly laterMs: number | undefined;
-  /** Only with `fixed`: from when the overrides allow the key, in microseconds; Infinity for never. */
-  readonly blockedUntil?: number;
-  /** Whether the override has limits that neither replace nor add any, which deserves a warning. */
-  readonly isUnmatched?: boolean;
 }
 
-interface PolicyRules {
+/** An override blocks the key or makes it unlimited. */
+interface FixedTarget {
+  /** The limits that the key would have without the override. */
+  readonly limits: LimitSet;
+  readonly fixed: Decision;
+  readonly override: string;
+  /** From when the overrides allow the key, in microseconds: 0 for an unlimited key, and Infinity for never. */
+  readonly blockedUntil: number;
+}
+
+/** A policy. It is itself the target of a request that has no plan, override or grant, which saves an object. */
+interface PolicyRules extends CountedTarget {
   readonly name: string;
   readonly overrides: OverrideTable;
   readonly plans: Plans;
+  readonly choose: (choice: LimitChoice) => LimitSet;
 }
 
-interface TargetQuery {
+interface Query {
   readonly key: string;
   /** The result of step 1. */
   readonly chosen: LimitSet;
@@ -42,44 +56,81 @@ interface TargetQuery {
   readonly nowUs: number;
 }
 
-export function findTarget(
-  { name, overrides, plans }: PolicyRules,
-  grants: GrantTable,
-  { key, chosen, cost, nowUs }: TargetQuery,
-): Target {
-  const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
-  const overridden = found?.effect?.over(chosen) ?? chosen;
-  const limits = grants.raise(overridden, key, nowUs);
-  if (found === undefined) {
-    return { limits, fixed: undefined, override: undefined, laterMs: undefined };
+type FoundOverride = NonNullable<ReturnType<OverrideTable["find"]>>;
+
+export class TargetFinder {
+  readonly #grants: GrantTable;
+  readonly #clock: Clock;
+  readonly #warn: (warning: Warning, topic?: string) => void;
+
+  /** Warns if limits cannot be divided evenly among regions. */
+  readonly warnOfUnevenSplit = onceForEach((limits: LimitSet) => {
+    const warning = findUnevenSplit(limits);
+    if (warning !== undefined) this.#warn(warning, limits.base.name);
+  });
+  readonly #warnOfUnmatchedOverride = onceForEach(({ name }: PolicyRules) => {
+    this.#warn(unmatchedWarning(name));
+  });
+
+  constructor(grants: GrantTable, clock: Clock, warn: (warning: Warning, topic?: string) => void) {
+    this.#grants = grants;
+    this.#clock = clock;
+    this.#warn = warn;
   }
 
-  const { key: override, unlimited, blocked, plan } = found.options;
-  if (unlimited) {
-    const fixed = createUnlimited(name, countedKey(key));
-    return { limits, fixed, override, laterMs: undefined, blockedUntil: 0 };
+  /** @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits. */
+  find(policy: PolicyRules, request: KeyRequest, cost: Cost = 0): Target {
+    const isChosen = hasChoice(request);
+    const hasExceptions = policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
+    if (!isChosen && !hasExceptions) return policy;
+
+    const chosen = isChosen ? policy.choose(request) : policy.limits;
+    // Only overrides and grants depend on the time, so other requests save reading the clock.
+    const nowUs = hasExceptions ? this.#clock.now() : 0;
+    const target = this.#applyExceptions(policy, { key: request.key, chosen, cost, nowUs });
+
+    if (chosen.base.partOf !== undefined) this.warnOfUnevenSplit(target.limits);
+    return target;
   }
 
-  if (blocked) {
-    // Another override may follow this one, so the request may have to wait beyond its end.
-    const blockedUntil = overrides.allowsFrom(key, found, cost, chosen);
-    const fixed = createBlocked(name, countedKey(key), {
-      retryMs: msBetween(nowUs, blockedUntil),
-      leftMs: msBetween(nowUs, found.untilUs),
-      shadow: isShadow(chosen),
-    });
-    return { limits, fixed, override, laterMs: undefined, blockedUntil };
+  /** Whether an override applies to a key now, or a grant may. */
+  isOverridden({ name, overrides }: PolicyRules, key: string): boolean {
+    const hasGrants = this.#grants.policies.size > 0 && this.#grants.of(name, key).size > 0;
+    return hasGrants || (overrides.size > 0 && overrides.appliesTo(key, this.#clock));
   }
 
-  let laterMs: number | undefined;
-  if (!couldAllow(limits, cost)) {
-    const allowedFromUs = overrides.allowsFrom(key, found, cost, chosen);
-    if (Number.isFinite(allowedFromUs)) laterMs = msBetween(nowUs, allowedFromUs);
-  }
+  /** Steps 2 and 3. */
+  #applyExceptions(policy: PolicyRules, query: Query): Target {
+    const { overrides, plans } = policy;
+    const { key, chosen, cost, nowUs } = query;
+    const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
+    const overridden = found?.effect?.over(chosen) ?? chosen;
+    const limits = this.#grants.raise(overridden, key, nowUs);
+    if (found === undefined) {
+      return { limits, fixed: undefined, override: undefined, laterMs: undefined };
+    }
 
-  const beforeOwnLimits = plan ? plans.get(plan)!.assigned : chosen;
-  const isUnmatched = found.options.limits !== undefined && overridden === beforeOwnLimits;
-  return { limits, fixed: undefined, override, laterMs, isUnmatched };
+    const { options } = found;
+    if (options.unlimited) {
+      const fixed = createUnlimited(policy.name, countedKey(key));
+      return { limits, fixed, override: options.key, blockedUntil: 0 };
+    }
+    if (options.blocked) return createBlockedTarget(policy, limits, found, query);
+
+    // An override applies its plan, and then its own limits. If those replace none and add none, the result is still
+    // the same object. That is probably a mistake in the override.
+    const underPlan = options.plan ? plans.get(options.plan)!.assigned : chosen;
+    const hasNoEffect = options.limits !== undefined && overridden === underPlan;
+    if (hasNoEffect) this.#warnOfUnmatchedOverride(policy);
+
+    const laterMs = couldAllow(limits, cost) ? undefined : findLaterMs(policy, found, query);
+    return { limits, fixed: undefined, override: options.key, laterMs };
+  }
+}
+
+/** Whether a request names a plan or brings its own limits. */
+export function hasChoice({ plan, limits }: LimitChoice): boolean {
+  return plan !== undefined || limits !== undefined;
 }
 
 /** Whether the limits only report denials, and allow every request. All units of a policy agree on that. */
@@ -87,6 +138,36 @@ export function isShadow({ policies }: LimitSet): boolean {
   return policies[0]!.shadow;
 }
 
+function createBlockedTarget(
+  { name, overrides }: PolicyRules,
+  limits: LimitSet,
+  found: FoundOverride,
+  { key, chosen, cost, nowUs }: Query,
+): FixedTarget {
+  // Another override may follow this one, so the request may have to wait beyond its end.
+  const blockedUntil = overrides.allowsFrom(key, found, cost, chosen);
+  const fixed = createBlocked(name, countedKey(key), {
+    retryMs: msBetween(nowUs, blockedUntil),
+    leftMs: msBetween(nowUs, found.untilUs),
+    shadow: isShadow(chosen),
+  });
+  return { limits, fixed, override: found.options.key, blockedUntil };
+}
+
+/** Returns the time until limits apply that could allow the cost; undefined if none ever will. */
+function findLaterMs({ overrides }: PolicyRules, found: FoundOverride, query: Query) {
+  const allowedFromUs = overrides.allowsFrom(query.key, found, query.cost, query.chosen);
+  return Number.isFinite(allowedFromUs) ? msBetween(query.nowUs, allowedFromUs) : undefined;
+}
+
 function msBetween(fromUs: number, toUs: number): number {
   return Math.ceil((toUs - fromUs) / 1_000);
+}
+
+/** Returns a function that runs `action` only the first time that it gets an object. */
+function onceForEach<Key extends object>(action: (key: Key) => void): (key: Key) => void {
+  return memoize((key: Key) => {
+    action(key);
+    return true;
+  });
 }

@@ -1,5 +1,5 @@
 // Builds the result of `reserve` from its decision. A reservation states how long it can be settled (`ttlMs`), and when
-// its first permit of a concurrency limit expires (`permitTtlMs`). Each is 0 if nothing of that kind is held.
+// its first permit of a concurrency limit expires (`permitTtlMs`). holdings.ts shows their combinations.
 //
 // A part is one counter that the call touches: that of a policy, a unit and a key.
 
@@ -8,6 +8,7 @@ import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { CheckRequest, Reservation } from "../../limiter.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import type { PartList } from "../requests/parts.ts";
+import { NOTHING_HELD } from "./holdings.ts";
 
 export interface ReservationTerms {
   readonly id: string;
@@ -39,7 +40,7 @@ export function buildReservation(
 
 /** Returns a reservation that holds nothing, as after a denial. */
 export function buildEmptyReservation(list: PartList, decision: Decision, id: string): Reservation {
-  return { ...decision, id, requests: copyRequests(list), ttlMs: 0, permitTtlMs: 0 };
+  return { ...decision, id, requests: copyRequests(list), ...NOTHING_HELD };
 }
 
 /** The caller may reuse its request objects before it settles, so a reservation has its own. */

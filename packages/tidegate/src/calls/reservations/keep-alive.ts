@@ -2,6 +2,7 @@
 
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { Timer } from "../../ports/timer.ts";
+import { holdsNothing, holdsPermits } from "./holdings.ts";
 
 /** More than one, so that a single failed call does not lose the reservation. */
 const EXTENSIONS_PER_TTL = 3;
@@ -16,10 +17,10 @@ export function keepAlive(
   reservation: Reservation,
   lost: AbortController,
 ): () => void {
-  const ttlMs = shortestTtlMs(reservation);
-  // The reservation holds nothing, for example because its key is unlimited.
-  if (ttlMs === 0) return () => {};
+  // Its key may be unlimited, for example.
+  if (holdsNothing(reservation)) return () => {};
 
+  const ttlMs = shortestTtlMs(reservation);
   const intervalMs = Math.max(Math.floor(ttlMs / EXTENSIONS_PER_TTL), 1);
   let isStopped = false;
   let cancelExpiry = timer.after(ttlMs, reportLoss);
@@ -64,7 +65,8 @@ export function keepAlive(
   return stop;
 }
 
-/** The permits of concurrency limits have a ttl of their own, which is 0 if there are none. */
-function shortestTtlMs({ ttlMs, permitTtlMs }: Reservation): number {
-  return permitTtlMs > 0 ? Math.min(ttlMs, permitTtlMs) : ttlMs;
+/** The permits of concurrency limits have a ttl of their own. */
+function shortestTtlMs(reservation: Reservation): number {
+  const { ttlMs, permitTtlMs } = reservation;
+  return holdsPermits(reservation) ? Math.min(ttlMs, permitTtlMs) : ttlMs;
 }

@@ -11,6 +11,7 @@ import { requestsOf, toRequestList } from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
+import { holdsNothing } from "./holdings.ts";
 
 const ROUND_PAUSE_MS = 500;
 /** The number of settlements that are sent at once. */
@@ -74,8 +75,7 @@ export class Resender {
     return answer.catch((error) => {
       if (!isUnavailable(error)) throw error;
 
-      // A reservation with a ttl of 0 holds nothing, so a retry would change nothing.
-      const needsRetry = held.ttlMs !== 0;
+      const needsRetry = !holdsNothing(held);
       if (needsRetry) {
         const isQueued = this.#enqueue(held, async () => send());
         if (!isQueued) throw error;

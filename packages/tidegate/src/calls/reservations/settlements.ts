@@ -17,14 +17,15 @@ import {
   validateUnits,
 } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
-import type { CallPart, Outcome } from "../../ports/store.ts";
+import type { CallPart } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
 import type { CallContext } from "../call-context.ts";
-import { runInGroups, splitIntoGroups } from "../lists/groups.ts";
+import { type AnsweredGroup, runInGroups } from "../lists/groups.ts";
 import { buildListDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { rejectMisspeltUnit } from "../requests/resolve-request.ts";
 import { wasCharged } from "./build-reservation.ts";
+import { holdsNothing, seemsToHaveNoRecord } from "./holdings.ts";
 
 /** The caller passes a whole reservation, or only its id with its requests. */
 type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;
@@ -33,16 +34,16 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
   const list = rebuildParts(context, held);
   validateUsed(list, used);
 
-  // A ttl of 0 means that nothing is held. Otherwise, a permit may be held under a unit that is no longer in force.
-  if (held.ttlMs !== 0) {
+  // A permit may be held under a unit that is no longer in force.
+  if (!holdsNothing(held)) {
     for (const request of list.requests) list.addOtherUnits(request);
   }
   applyUsed(list, used);
 
   // If the store is unavailable, the resender calls this again later.
   const send = () =>
-    andThen(sendCommand("settle", list, held), (outcomes) => {
-      const settled = outcomes.some(({ done }) => done) || isUnlimited(list);
+    andThen(sendCommand("settle", list, held), (groups) => {
+      const settled = groups.some(({ outcome }) => outcome.done) || isUnlimited(list);
       const decision = buildListDecision(list);
       reportCrossed(context.telemetry, decision);
       return { ...decision, settled, pending: false };
@@ -55,14 +56,11 @@ export function extend(context: CallContext, held: Held): Awaitable<boolean> {
   if (list.isBlocked) return false;
   if (isUnlimited(list)) return true;
 
+  // The parts may be in several stores or Cluster slots. One in which nothing is held cannot have lost anything.
   const holding = findHoldingParts(list, held);
-  return andThen(sendCommand("extend", list, held), (outcomes) => {
-    // There is an outcome for each store or Cluster slot. Those in which nothing is held do not matter.
-    const groups = splitIntoGroups(list.parts);
-    return outcomes.every(
-      ({ done }, index) => done || !groups[index]!.some((part) => holding.has(part)),
-    );
-  });
+  const isIntact = ({ parts, outcome }: AnsweredGroup) =>
+    outcome.done || !parts.some((part) => holding.has(part));
+  return andThen(sendCommand("extend", list, held), (groups) => groups.every(isIntact));
 }
 
 /** Validates a reservation, and returns its parts. */
@@ -81,7 +79,7 @@ function rebuildParts(context: CallContext, held: Held): PartList {
     : withoutRemovedPlan(context, reserved);
 
   // An override may have blocked a key or made it unlimited since. It still needs parts for the units that it took.
-  return createParts(context, requests, { withFixed: held.ttlMs !== 0 });
+  return createParts(context, requests, { withFixed: !holdsNothing(held) });
 }
 
 /** A reload may have removed the request's plan. The policy's own limits then apply. */
@@ -111,13 +109,12 @@ function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<C
 function sendCommand(
   kind: "settle" | "extend",
   { parts }: PartList,
-  { id, ttlMs, permitTtlMs = -1 }: MaybeReservation,
-): Awaitable<Outcome[]> {
+  held: MaybeReservation,
+): Awaitable<AnsweredGroup[]> {
   if (parts.length === 0) return [];
 
-  // A reservation of permits alone has no record in the store, and reports their ttl as its own. The default of -1
-  // keeps two missing ttls from being equal.
-  const hasNoRecord = ttlMs === permitTtlMs;
+  const { id } = held;
+  const hasNoRecord = seemsToHaveNoRecord(held);
   return runInGroups(parts, (group) => ({ kind, parts: group, id, hasNoRecord }));
 }
 
@@ -126,7 +123,7 @@ function failOpen(list: PartList): Decision {
   const decisions = new Map(
     list.parts.map((part) => [part, createFailOpen(part.policy, part.key, 0, 0)]),
   );
-  return buildListDecision(list, decisions);
+  return buildListDecision(list.withDecisions(decisions));
 }
 
 function validateUsed({ requests }: PartList, used: Used): void {

@@ -18,6 +18,7 @@ import { contextOf } from "../call-context.ts";
 import { describePolicy } from "../requests/describe-policy.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import type { PolicyEntry } from "../requests/policy-entry.ts";
+import { hasChoice } from "../requests/target.ts";
 
 interface PartReading extends PartUsage {
   readonly part: CallPart;
@@ -46,7 +47,7 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
 
   const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
   const blockEnds = readings.map(({ blockedUntil }) => blockedUntil);
-  const blockEndUs = Math.max(target.blockedUntil ?? 0, ...blockEnds);
+  const blockEndUs = Math.max(target.fixed ? target.blockedUntil : 0, ...blockEnds);
 
   return {
     policy: entry.name,
@@ -72,21 +73,28 @@ export async function rememberedChoice(
   return { plan, limits };
 }
 
-/** Reads a key under the choice of its request or, if that has none, under the choice of its last charge. */
+/**
+ * Reads a key under the choice of its request or, if that has none, under the choice of its last charge. For example,
+ * a policy counts requests, and its plan "pro" counts only tokens. For a key of that plan, we read three times:
+ *
+ * 1. The requests, which are unused and have no stored choice.
+ * 2. The other units of the policy. The tokens have the stored choice "pro".
+ * 3. The limits of "pro", which are the result.
+ */
 export async function readKey(list: PartList): Promise<KeyReading> {
   const resolved = list.requests[0]!;
-  const { plan, limits } = resolved.request;
   const readings = await readParts(resolved.parts);
   const asAsked = { list, readings };
-  if (plan !== undefined || limits !== undefined) return asAsked;
+  if (hasChoice(resolved.request)) return asAsked;
 
   const remembered = await readUnderStoredChoice(list, readings);
   if (remembered !== undefined) return remembered;
-  if (readings.some(isInUse)) return asAsked;
+  if (readings.some(hasCurrentUnits)) return asAsked;
 
   // The key seems unused. But its plan may count only in units that the policy's own limits lack.
   list.addOtherUnits(resolved);
-  const otherReadings = await readParts(list.parts.slice(readings.length));
+  const otherParts = list.parts.filter((part) => !resolved.parts.includes(part));
+  const otherReadings = await readParts(otherParts);
   return (await readUnderStoredChoice(list, otherReadings)) ?? asAsked;
 }
 
@@ -103,7 +111,7 @@ async function readUnderStoredChoice(
     const second = readings.find(({ part }) => part.policy.name === first.part.policy.name);
 
     // Either reading may show the count. After an upgrade, only that of the policy's own limits may be left.
-    const isCurrent = hasCount(first) || (second !== undefined && hasCount(second));
+    const isCurrent = isStillStored(first) || (second !== undefined && isStillStored(second));
     if (isCurrent) return { list, readings };
   }
   return undefined;
@@ -134,13 +142,14 @@ async function readPart(part: CallPart): Promise<PartReading> {
   return { ...usage!, part, isBlocked: !decision.allowed };
 }
 
-function isInUse({ limits }: PartReading): boolean {
+function hasCurrentUnits({ limits }: PartReading): boolean {
   return limits.some(({ used, held }) => used + held > 0);
 }
 
-/** Like isInUse(), but the total of the previous period counts too. */
-function hasCount(reading: PartReading): boolean {
-  return isInUse(reading) || reading.limits.some(({ previous }) => previous);
+/** A store also keeps a key for the total of its previous period, under `keepPrevious`. */
+function isStillStored(reading: PartReading): boolean {
+  const hasPreviousTotal = reading.limits.some(({ previous }) => previous);
+  return hasCurrentUnits(reading) || hasPreviousTotal;
 }
 
 /** Adds to each limit the extra units by which grants have raised it. */

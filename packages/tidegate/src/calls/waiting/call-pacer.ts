@@ -3,11 +3,11 @@
 // A wait counts from the sending of a call. For example, a bucket allows one job every 100 ms, and the store is 20 ms
 // away. If each job waited 100 ms after the last answer, jobs would start 120 ms apart. So it waits only 80 ms.
 
-import type { Reply } from "./send-window.ts";
+import type { Reply } from "./calls-in-flight.ts";
 
 /** A queue follows the pace of its last denial for this long. The next denial then shows a changed rate. */
 const PACE_VALID_US = 1_000_000;
-/** A shorter round trip cannot make a job miss its slot, because a fast bucket lets it start this much early. */
+/** A fast leaky bucket allows a job up to 5 ms before its slot. So with a store this near, no slot is missed. */
 const HARMLESS_ROUND_TRIP_US = 5_000;
 
 export class CallPacer {
@@ -25,11 +25,8 @@ export class CallPacer {
     this.#pace = { unitUs, validUntilUs: askedUs + PACE_VALID_US };
   }
 
-  /**
-   * Plans the next call, after the reply to a job with this cost.
-   * @returns the milliseconds until that call; negative if it is overdue.
-   */
-  planNextCall({ answer, askedUs, answeredUs }: Reply, cost: number): number {
+  /** Plans the next call, after the reply to a job with this cost. */
+  planNextCall({ answer, askedUs, answeredUs }: Reply, cost: number): void {
     const pace = this.#pace;
     const unitUs = pace !== undefined && answeredUs < pace.validUntilUs ? pace.unitUs : 0;
     const waitUs = answer.allowed ? cost * unitUs : 1_000 * answer.retryAfterMs!;
@@ -38,7 +35,11 @@ export class CallPacer {
     const roundTripUs = answeredUs - askedUs;
     this.#nextCallUs = answeredUs + waitUs - Math.min(roundTripUs, this.#roundTripUs);
     this.#roundTripUs = roundTripUs;
-    return (this.#nextCallUs - answeredUs) / 1_000;
+  }
+
+  /** Negative if the planned call is overdue. */
+  msUntilNextCall(nowUs: number): number {
+    return (this.#nextCallUs - nowUs) / 1_000;
   }
 
   /**

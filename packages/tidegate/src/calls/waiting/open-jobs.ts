@@ -1,40 +1,34 @@
-// Tracks the jobs of schedule() that have not returned yet. It keeps their reservations alive while they run, settles
-// them afterwards, and lets close() wait for them.
+// The jobs of schedule() that have not returned yet. This class runs the work of a job that has got its reservation,
+// and lets close() wait for all jobs.
 
 import { TidegateError } from "../../errors.ts";
-import type { Held, Limiter, Requests, Reservation, ScheduleOptions } from "../../limiter.ts";
+import type { Held, Requests, Reservation, ScheduleOptions, Work } from "../../limiter.ts";
 import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
 import type { Warning } from "../../ports/telemetry.ts";
-import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { keepAlive } from "../reservations/keep-alive.ts";
+import { onAbort } from "../abort.ts";
+import { holdsPermits } from "../reservations/holdings.ts";
+import { JobReservation, type ReservationContext } from "./job-reservation.ts";
+import { keyOfQueue } from "./queue-name.ts";
 import type { Waiter } from "./wait-queue.ts";
+import type { WaitQueues } from "./wait-queues.ts";
 
 /** One call of schedule(). */
 export interface Job {
   readonly requests: Requests;
   readonly options: ScheduleOptions;
+  /** The job as a member of the wait queues. */
   readonly waiter: Waiter;
   /** Aborts the work if its reservation is lost, or if close() gives up on it. */
   readonly lost: AbortController;
-  /** Set by OpenJobs.start(). */
-  hasStarted?: true;
-}
-
-/** A job that has its reservation. */
-interface ReservedJob {
-  readonly job: Job;
-  readonly reservation: Reservation;
-  stopExtending: () => void;
-  /** Set if the work settles the reservation itself. Resolves with whether that has succeeded. */
-  settledByWork?: Promise<boolean> | undefined;
 }
 
 export class OpenJobs {
-  readonly #calls: Pick<Limiter, "extend" | "settle">;
-  readonly #timer: Timer;
-  /** By the id of the reservation. */
-  readonly #reserved = new Map<string, ReservedJob>();
+  readonly #context: ReservationContext;
+  readonly #queues: WaitQueues;
+  /** The jobs that have a reservation, by its id. */
+  readonly #reserved = new Map<string, { readonly job: Job; readonly held: JobReservation }>();
   /** By the name of a wait queue: how many of its jobs hold permits. */
   readonly #permitHolders = new Map<string, number>();
   /** All jobs, including those that still wait for their turn. */
@@ -42,12 +36,14 @@ export class OpenJobs {
   /** Set once the limiter is closing. Resolves when the last job has left. */
   #drained: Resolvers<void> | undefined;
 
-  constructor(calls: Pick<Limiter, "extend" | "settle">, timer: Timer) {
-    this.#calls = calls;
-    this.#timer = timer;
+  constructor(context: ReservationContext, queues: WaitQueues) {
+    this.#context = context;
+    this.#queues = queues;
   }
 
-  enter(): void {
+  /** Counts a new job until leave(). Throws if it is cancelled already. */
+  enter(job: Job): void {
+    this.throwIfCancelled(job);
     this.#count += 1;
   }
 
@@ -64,67 +60,36 @@ export class OpenJobs {
     }
   }
 
-  /** Call it right before the work. It throws if the job is cancelled. */
-  start(job: Job): void {
-    this.throwIfCancelled(job);
-    job.hasStarted = true;
-  }
+  /** Runs the work of a job under its reservation, and then settles that. */
+  async run(job: Job, reservation: Reservation, work: Work<unknown> | undefined) {
+    const { waiter, options, lost } = job;
+    const held = new JobReservation(this.#context, reservation, lost);
+    this.#reserved.set(reservation.id, { job, held });
 
-  /** Extends a reservation until it is settled. */
-  keepAlive(job: Job, reservation: Reservation): void {
-    const stopExtending = this.#startExtending(job, reservation);
-    this.#reserved.set(reservation.id, { job, reservation, stopExtending });
-  }
-
-  /** Follows a settlement. If a job's work settles its own reservation, the extensions stop unless that fails. */
-  settling(held: Held, result: Promise<unknown>): void {
-    // `held` has not been validated, so it may be undefined.
-    const reserved = this.#reserved.size > 0 ? this.#reserved.get(held?.id) : undefined;
-    if (reserved === undefined || reserved.settledByWork !== undefined) return;
-
-    reserved.stopExtending();
-    reserved.settledByWork = result.then(
-      () => true,
-      () => {
-        reserved.settledByWork = undefined;
-        reserved.stopExtending = this.#startExtending(reserved.job, reserved.reservation);
-        return false;
-      },
-    );
-  }
-
-  /** Settles the reservation of a job, unless its work or drain() has done that. */
-  async settle(reservation: Reservation): Promise<void> {
-    const reserved = this.#reserved.get(reservation.id);
-    if (reserved === undefined) return;
-    this.#reserved.delete(reservation.id);
-
-    const isSettled = await reserved.settledByWork;
-    reserved.stopExtending();
-    const holdsAnything = reservation.permitTtlMs > 0 || reservation.ttlMs > 0;
-    if (isSettled || !holdsAnything) return;
-
-    // A job that has run keeps its estimate. One that never started has used nothing.
-    const used = reserved.job.hasStarted ? undefined : 0;
-    // A failed settlement must not hide the result of the work.
-    await this.#calls.settle(reservation, used).catch(() => undefined);
-  }
-
-  addPermitHolder({ waiter }: Job): void {
-    for (const name of waiter.names) {
-      this.#permitHolders.set(name, this.countPermitHolders(name) + 1);
-    }
-  }
-
-  removePermitHolder({ waiter }: Job): void {
-    for (const name of waiter.names) {
-      const count = this.countPermitHolders(name) - 1;
-      if (count > 0) {
-        this.#permitHolders.set(name, count);
-      } else {
-        this.#permitHolders.delete(name);
+    // With `retry: false`, the job has never been in a wait queue.
+    const blocksItsQueues = options.retry !== false && holdsPermits(reservation);
+    if (blocksItsQueues) this.#addPermitHolders(waiter, 1);
+    try {
+      if (reservation.delayMs > 0) await this.#awaitSlot(job, reservation.delayMs);
+      this.throwIfCancelled(job);
+      held.markStarted();
+      const value = await work?.(reservation, combineSignals(options.signal, lost.signal));
+      return { ...reservation, value };
+    } finally {
+      if (blocksItsQueues) {
+        this.#addPermitHolders(waiter, -1);
+        // Wake the next job now, so that it asks right behind the settlement, in the same round trip.
+        this.#queues.wake(waiter.names.map(keyOfQueue));
       }
+      await this.#endReservation(reservation.id);
     }
+  }
+
+  /** Follows any settlement of the limiter, because a job's work may settle its own reservation. */
+  followSettlement(settled: Held, result: Promise<unknown>): void {
+    if (this.#reserved.size === 0) return;
+    // The argument has not been validated, so it may be undefined.
+    this.#reserved.get(settled?.id)?.held.followSettlement(result);
   }
 
   countPermitHolders(queueName: string): number {
@@ -148,8 +113,8 @@ export class OpenJobs {
   }
 
   #abortRemaining(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> {
-    const remaining = [...this.#reserved.values()];
-    const running = remaining.filter(({ job }) => job.hasStarted);
+    const ids = [...this.#reserved.keys()];
+    const running = [...this.#reserved.values()].filter(({ held }) => held.hasStarted);
 
     const reason = "the limiter closed before the job had finished";
     for (const { job } of running) {
@@ -158,12 +123,47 @@ export class OpenJobs {
     if (running.length > 0 && timeoutMs > 0) {
       warn(closeTimeoutWarning(running.length, timeoutMs));
     }
-    return Promise.all(remaining.map(({ reservation }) => this.settle(reservation)));
+    return Promise.all(ids.map((id) => this.#endReservation(id)));
   }
 
-  #startExtending(job: Job, reservation: Reservation): () => void {
-    return keepAlive(this.#calls, this.#timer, reservation, job.lost);
+  /** Both the job and drain() may end a reservation. Only the first has an effect. */
+  #endReservation(id: string): Promise<void> | undefined {
+    const reserved = this.#reserved.get(id);
+    this.#reserved.delete(id);
+    return reserved?.held.end();
   }
+
+  /** With `retry: false`: waits for the slot that the job has taken in a leaky bucket. */
+  async #awaitSlot(job: Job, delayMs: number): Promise<void> {
+    const { sleeper } = job.waiter;
+    this.throwIfCancelled(job);
+
+    // The job has left its wait queues, so from now on only a cancellation wakes it.
+    sleeper.clearWakeUp();
+    const stopListening = wakeOnAbort(job);
+    await sleeper.sleep(this.#context.timer, delayMs);
+    stopListening?.();
+  }
+
+  #addPermitHolders({ names }: Waiter, change: 1 | -1): void {
+    for (const name of names) {
+      const count = this.countPermitHolders(name) + change;
+      if (count > 0) {
+        this.#permitHolders.set(name, count);
+      } else {
+        this.#permitHolders.delete(name);
+      }
+    }
+  }
+}
+
+/** If the job has a signal, lets that wake it, and returns a function that removes the listener. */
+export function wakeOnAbort({ options, waiter }: Job): (() => void) | undefined {
+  return options.signal && onAbort(options.signal, () => waiter.sleeper.wake());
+}
+
+function combineSignals(ofCaller: AbortSignal | undefined, lost: AbortSignal): AbortSignal {
+  return ofCaller === undefined ? lost : AbortSignal.any([ofCaller, lost]);
 }
 
 function closeTimeoutWarning(jobCount: number, timeoutMs: number): Warning {

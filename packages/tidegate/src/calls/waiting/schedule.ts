@@ -1,16 +1,14 @@
-// Limiter.schedule(): a job waits for its turn, runs its work, and settles its reservation. This file also closes the
-// limiter, which must let the jobs finish first. The client of the service shares this code.
+// Limiter.schedule(): a job waits for its turn, runs its work, and settles its reservation. The client of the service
+// shares this code.
 //
 // For example, jobs A, B and C arrive under a concurrency limit of 1. A gets the permit and runs, and keeps extending
 // its reservation. B is denied and sleeps, and C waits behind B without a call to the store. A's settlement wakes B,
 // which reserves and runs. If C's `maxWait` ends before its turn, it gets B's denial and has taken nothing.
 //
-// turn-search.ts has the wait of a job, and docs/design/waiting.md has the reasons.
+// turn-search.ts has the wait of a job, open-jobs.ts runs it, and docs/design/waiting.md has the reasons.
 
-import type { Decision } from "../../decisions/decision.ts";
 import type {
   CheckRequest,
-  CloseOptions,
   Held,
   Requests,
   Reservation,
@@ -18,10 +16,7 @@ import type {
   Work,
 } from "../../limiter.ts";
 import { isZeroDuration } from "../../options/duration.ts";
-import { validateOptions } from "../../options/options.ts";
-import { IS_WORKER } from "../../platform/node-module.ts";
 import type { ReserveHints } from "../../policy/hints.ts";
-import { recordUs } from "../../policy/policy-settings.ts";
 import {
   isList,
   requestError,
@@ -36,13 +31,11 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import { onAbort } from "../abort.ts";
-import { readDurationUs } from "../reservations/reservations.ts";
-import { startHeartbeat } from "./heartbeat.ts";
+import { readDurationUs } from "../reservations/attempt.ts";
 import { type Job, OpenJobs } from "./open-jobs.ts";
 import { keyOfQueue, queueNameOf } from "./queue-name.ts";
 import { Sleeper } from "./sleeper.ts";
-import { type TurnContext, TurnSearch } from "./turn-search.ts";
+import { awaitTurn, type TurnContext } from "./turn-search.ts";
 import { createWaiter } from "./wait-queue.ts";
 import { WaitQueues } from "./wait-queues.ts";
 
@@ -51,16 +44,10 @@ export interface ScheduleTime {
   readonly clock: Clock;
 }
 
-/** Half of the time that Docker allows between SIGTERM and SIGKILL. */
-const CLOSE_TIMEOUT_MS = 5_000;
-
 export class JobScheduler {
   readonly #context: TurnContext;
-  readonly #closeListeners = new Set<() => void>();
   #nextArrival = 0;
   #limiterId: string | undefined;
-  /** Set once close() has begun. */
-  #closed: Promise<void> | undefined;
 
   /** @param isShared whether other limiters share the counts. */
   constructor(
@@ -69,7 +56,7 @@ export class JobScheduler {
     { isShared }: { isShared: boolean },
   ) {
     const queues = new WaitQueues();
-    const jobs = new OpenJobs(calls, timer);
+    const jobs = new OpenJobs({ calls, timer }, queues);
     const limiterId = () => {
       // Created on first use, because a Cloudflare Worker has no random numbers while it starts.
       this.#limiterId ??= createSystemId();
@@ -89,12 +76,11 @@ export class JobScheduler {
     const job = this.#createJob(requests, options);
 
     const { jobs } = this.#context;
-    jobs.throwIfCancelled(job);
-    jobs.enter();
+    jobs.enter(job);
     try {
-      const decision = await this.#awaitTurn(job, hints);
+      const decision = await awaitTurn(this.#context, job, hints);
       if (!decision.allowed) return decision;
-      return await this.#run(job, decision as Reservation, work);
+      return await jobs.run(job, decision as Reservation, work);
     } finally {
       jobs.leave();
     }
@@ -104,9 +90,9 @@ export class JobScheduler {
    * Follows a settlement, because a waiting job may need the units or permits that it frees. Call it when the
    * settlement begins, and use its result in place of `result`.
    */
-  settling<Result>(held: Held, result: Promise<Result>): Promise<Result> {
+  followSettlement<Result>(held: Held, result: Promise<Result>): Promise<Result> {
     const { jobs, queues } = this.#context;
-    jobs.settling(held, result);
+    jobs.followSettlement(held, result);
     if (queues.size === 0) return result;
 
     return result.then((value) => {
@@ -120,34 +106,10 @@ export class JobScheduler {
     this.#context.queues.wake(keys);
   }
 
-  /** See Limiter.close(). `closeCalls` runs once: after the last job, or at once if there is none. */
-  async close(
-    options: CloseOptions,
-    warn: (warning: Warning) => void,
-    closeCalls: () => Promise<void>,
-  ): Promise<void> {
-    const { jobs, queues } = this.#context;
-    const timeoutMs = readCloseTimeoutMs(options);
-    if (this.#closed === undefined) {
-      const drained = jobs.drain(timeoutMs, warn);
-      this.#closed = drained === undefined ? closeCalls() : drained.then(closeCalls);
-    }
-
-    // A woken job sees that the limiter is closing, rejects, and wakes the next one.
-    queues.wake();
-    for (const listener of this.#closeListeners) listener();
-    await this.#closed;
+  /** Rejects the jobs that have not started from now on, and waits for the others. Returns undefined without jobs. */
+  drain(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> | undefined {
+    return this.#context.jobs.drain(timeoutMs, warn);
   }
-
-  /** See Limiter.onClose(). */
-  readonly onClose = (listener: () => void): (() => void) => {
-    if (this.#closed === undefined) {
-      this.#closeListeners.add(listener);
-    } else {
-      listener();
-    }
-    return () => this.#closeListeners.delete(listener);
-  };
 
   #createJob(requests: Requests, options: ScheduleOptions): Job {
     const names = readQueueNames(requests);
@@ -164,54 +126,6 @@ export class JobScheduler {
       sleeper: new Sleeper(),
     });
     return { requests, options, waiter, lost: new AbortController() };
-  }
-
-  /** Returns a reservation or a denial, once the job has left the wait queues. */
-  #awaitTurn(job: Job, hints?: ReserveHints): Promise<Decision> {
-    const stopListening = wakeOnAbort(job);
-    const stopHeartbeat = IS_WORKER ? startHeartbeat(job.waiter, this.#context) : undefined;
-
-    const search = new TurnSearch(this.#context, job);
-    return search.run(hints).finally(() => {
-      stopHeartbeat?.();
-      stopListening?.();
-      search.leaveQueues();
-    });
-  }
-
-  async #run(job: Job, reservation: Reservation, work: Work<unknown> | undefined) {
-    const { jobs, queues } = this.#context;
-    const { waiter, options, lost } = job;
-    const holdsQueuedPermits = options.retry !== false && reservation.permitTtlMs > 0;
-
-    jobs.keepAlive(job, reservation);
-    if (holdsQueuedPermits) jobs.addPermitHolder(job);
-    try {
-      if (reservation.delayMs > 0) await this.#awaitSlot(job, reservation.delayMs);
-      jobs.start(job);
-      const value = await work?.(reservation, combineSignals(options.signal, lost.signal));
-      return { ...reservation, value };
-    } finally {
-      if (holdsQueuedPermits) {
-        jobs.removePermitHolder(job);
-        // Wake the next job now, so that it asks right behind the settlement, in the same round trip.
-        queues.wake(waiter.names.map(keyOfQueue));
-      }
-      await jobs.settle(reservation);
-    }
-  }
-
-  /** With `retry: false`: waits for the slot that the job has taken in a leaky bucket. */
-  async #awaitSlot(job: Job, delayMs: number): Promise<void> {
-    const { jobs, timer } = this.#context;
-    const { sleeper } = job.waiter;
-    jobs.throwIfCancelled(job);
-
-    // The job has left its wait queues, so from now on only a cancellation wakes it.
-    sleeper.clearWakeUp();
-    const stopListening = wakeOnAbort(job);
-    await sleeper.sleep(timer, delayMs);
-    stopListening?.();
   }
 }
 
@@ -249,19 +163,4 @@ function readQueueNames(requests: Requests): string[] {
 function readMaxWaitUs({ maxWait }: ScheduleOptions): number {
   if (isZeroDuration(maxWait)) return 0;
   return readDurationUs("maxWait", maxWait, Number.POSITIVE_INFINITY);
-}
-
-function readCloseTimeoutMs(options: CloseOptions): number {
-  validateOptions("close", options, ["timeout"]);
-  if (isZeroDuration(options.timeout)) return 0;
-  return recordUs("timeout", options.timeout, CLOSE_TIMEOUT_MS) / 1_000;
-}
-
-/** Returns a function that removes the listener, if the job has a signal. */
-function wakeOnAbort({ options, waiter }: Job): (() => void) | undefined {
-  return options.signal && onAbort(options.signal, () => waiter.sleeper.wake());
-}
-
-function combineSignals(ofCaller: AbortSignal | undefined, lost: AbortSignal): AbortSignal {
-  return ofCaller === undefined ? lost : AbortSignal.any([ofCaller, lost]);
 }

@@ -1,61 +1,43 @@
 // One FIFO queue of jobs that wait in schedule() for the same key and limits.
 //
 // After a denial, only the head asks the store again. While the limits have room, the next jobs may ask beside it
-// (send-window.ts). The head's denial also shows when the others can start at best (forecast.ts). A job whose turn lies
-// beyond its `maxWait` is marked as late and woken, so that it gives up at once.
+// (send-window.ts). A job that cannot start within its `maxWait` leaves early (queue-outlook.ts).
 
 import { LinkedList } from "../../algorithms/state/linked-list.ts";
 import type { Decision } from "../../decisions/decision.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { CallPacer } from "./call-pacer.ts";
-import { Forecast, type Step } from "./forecast.ts";
-import { type QueuedJob, type Reply, SendWindow } from "./send-window.ts";
-import type { Sleeper } from "./sleeper.ts";
+import type { Reply } from "./calls-in-flight.ts";
+import { type Lateness, plainCostOf, QueueOutlook, type WaitingJob } from "./queue-outlook.ts";
+import { SendWindow } from "./send-window.ts";
 
-/** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
-const FORECAST_PAUSE_US = 100;
-
-/** A job with the time that it may wait. */
-export interface WaitingJob extends QueuedJob {
-  /** The start and the end of its `maxWait`. */
-  readonly sinceUs: number;
-  readonly untilUs: number;
-  readonly sleeper: Sleeper;
-}
-
-/** A job as a member of a queue. Only WaitQueue writes these fields. */
+/** A job as a member of a queue. Only the queue writes these fields. */
 export interface Waiter extends WaitingJob {
   queue: WaitQueue | undefined;
   before: Waiter | undefined;
   after: Waiter | undefined;
   /** Whether it has a call in the queue's send window. */
   isAsking: boolean;
-  /** Set once its turn is known to come too late, even during a call: the queue's denial, and its earliest start. */
-  late: { readonly denial: Decision; readonly turnUs: number } | undefined;
+  /** Set by the queue's outlook once its turn is known to come too late, even during a call. */
+  late: Lateness | undefined;
 }
 
 export class WaitQueue {
   readonly name: string;
+  readonly outlook: QueueOutlook;
+  readonly pacer = new CallPacer();
   /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly #waiters = new LinkedList<Waiter>();
   readonly #window: SendWindow;
-  readonly #pacer = new CallPacer();
-  #denial: Decision | undefined;
-  /** Follows from the denial, and is valid only with it. */
-  #forecast: Forecast | undefined;
-  #nextForecastUs = 0;
 
   constructor(name: string) {
     this.name = name;
+    this.outlook = new QueueOutlook(name);
     this.#window = new SendWindow(name);
   }
 
   get head(): Waiter | undefined {
     return this.#waiters.first;
-  }
-
-  /** The last denial; undefined once a waiter asks again. */
-  get denial(): Decision | undefined {
-    return this.#denial;
   }
 
   hasHeadOlderThan({ arrival }: Waiter): boolean {
@@ -72,7 +54,9 @@ export class WaitQueue {
     waiter.queue = this;
 
     // The forecast can only be continued at the end of the queue.
-    if (waiter.after === undefined) this.#forecastNewcomer(waiter);
+    if (waiter.after !== undefined) return;
+    const verdict = this.outlook.addNewcomer(waiter, this.pacer.roundTripUs);
+    if (verdict === "needs-new-denial") this.head?.sleeper.wake();
   }
 
   remove(waiter: Waiter): void {
@@ -80,8 +64,7 @@ export class WaitQueue {
     this.#waiters.remove(waiter);
     waiter.queue = undefined;
 
-    // The forecast has counted the units of every waiter but the late ones, so it is out of date now.
-    if (!waiter.late) this.#forecast = undefined;
+    this.outlook.forget(waiter);
     if (wasHead) this.#findNextToAsk()?.sleeper.wake();
   }
 
@@ -99,7 +82,8 @@ export class WaitQueue {
   findSendTimeUs(waiter: Waiter): number {
     const next = this.#findNextToAsk();
     const wouldOvertake = next !== undefined && next.arrival < waiter.arrival;
-    if (wouldOvertake || this.#denial !== undefined) return Number.POSITIVE_INFINITY;
+    const isDenied = this.outlook.denial !== undefined;
+    if (wouldOvertake || isDenied) return Number.POSITIVE_INFINITY;
     return this.#window.findSendTimeUs(waiter);
   }
 
@@ -119,73 +103,17 @@ export class WaitQueue {
     waiter.isAsking = false;
   }
 
-  /** See CallPacer.planNextCall(). */
-  planNextCall(waiter: Waiter, reply: Reply): number {
-    return this.#pacer.planNextCall(reply, this.#costOf(waiter));
+  /** Lets the pacer plan the next call, after a waiter has been allowed, or has been denied and waits on. */
+  recordReply(waiter: Waiter, reply: Reply): void {
+    this.pacer.planNextCall(reply, plainCostOf(waiter, this.name));
   }
 
-  /** See CallPacer.holdBackMs(). */
-  holdBackMs(nowUs: number): number {
-    return this.#pacer.holdBackMs(nowUs);
-  }
-
-  /** Records the denial after which a waiter keeps waiting, and forecasts the turns of the waiters behind it. */
-  recordDenial(denied: Waiter, denial: Decision, step: Step, askedUs: number): void {
-    this.#denial = denial;
-    this.#forecast = undefined;
-    if (step.stepUnits === 1) this.#pacer.setPace(step.stepUs!, askedUs);
-
-    // Held units and permits may come back at any time, so they allow no forecast.
-    const dueUs = askedUs + 1_000 * denial.retryAfterMs!;
-    if (denial.onlyHeld || dueUs < this.#nextForecastUs) return;
-
-    const cost = this.#costOf(denied);
-    this.#forecast = new Forecast({ dueUs, cost }, step);
-    this.#forecast.add(denied, cost);
-
-    this.#nextForecastUs = askedUs;
-    for (let waiter = denied.after; waiter; waiter = waiter.after) {
-      const late = this.#addToForecast(waiter);
-      if (late !== undefined) markLate(waiter, late);
-      this.#nextForecastUs += FORECAST_PAUSE_US;
-    }
-  }
-
-  clearDenial(): void {
-    this.#denial = undefined;
-  }
-
-  /** Passes a denial that ends a wait on to the equal jobs right behind. Otherwise each would ask for it in turn. */
-  shareDenial(denied: Waiter, denial: Decision, askedUs: number): void {
-    if (denial.onlyHeld || denial.retryAfterMs === null || denial.parts) return;
-
-    const turnUs = askedUs + 1_000 * denial.retryAfterMs;
-    for (let waiter = denied.after; waiter && waiter.untilUs < turnUs; waiter = waiter.after) {
-      if (termsOf(waiter) !== termsOf(denied)) return;
-      markLate(waiter, { denial, turnUs });
-    }
-  }
-
-  #forecastNewcomer(waiter: Waiter): void {
-    const late = this.#addToForecast(waiter);
-    if (late === undefined) return;
-
-    // A reset, a refund or a raised limit may have come since the forecast. If a new one is due, and the newcomer can
-    // wait for a round trip, let the head ask again.
-    const maxWaitUs = waiter.untilUs - waiter.sinceUs;
-    if (waiter.sinceUs >= this.#nextForecastUs && maxWaitUs > this.#pacer.roundTripUs) {
-      this.head?.sleeper.wake();
-    } else {
-      markLate(waiter, late);
-    }
-  }
-
-  /** Continues the forecast, if there is one. Returns a result only if it finds that the waiter is late. */
-  #addToForecast(waiter: Waiter): Waiter["late"] {
-    if (!this.#denial || !this.#forecast || waiter.late) return undefined;
-
-    const turnUs = this.#forecast.add(waiter, this.#costOf(waiter));
-    return turnUs <= waiter.untilUs ? undefined : { denial: this.#denial, turnUs };
+  /** Records the denial by this queue's key after which a waiter keeps waiting. */
+  recordDenial(denied: Waiter, denial: Decision, { answer, askedUs }: Reply): void {
+    const { stepUnits, stepUs } = answer;
+    // A limit that lets one unit pass at a time, as a bucket does, has a pace.
+    if (stepUnits === 1) this.pacer.setPace(stepUs!, askedUs);
+    this.outlook.recordDenial(denied, denial, { stepUnits, stepUs }, askedUs);
   }
 
   /** Returns the first waiter that has no call in flight. */
@@ -195,13 +123,6 @@ export class WaitQueue {
       waiter = waiter.after;
     }
     return waiter;
-  }
-
-  /** Returns the waiter's cost for the limits without a unit. A placeholder (kept-positions.ts) has no request. */
-  #costOf({ requests, names }: Waiter): number {
-    const request = requests[names.indexOf(this.name)];
-    if (request === undefined) return 0;
-    return typeof request.cost === "number" ? request.cost : 1;
   }
 }
 
@@ -224,11 +145,7 @@ export function createWaiter(job: WaitingJob): Waiter {
   };
 }
 
-function markLate(waiter: Waiter, late: Waiter["late"]): void {
-  waiter.late = late;
-  waiter.sleeper.wake();
-}
-
-function termsOf({ requests }: Waiter): string {
-  return JSON.stringify(requests.map(({ cost, plan, limits }) => [cost, plan, limits]));
+/** Returns the rest of a job's `maxWait`. */
+export function timeLeftMs({ untilUs }: WaitingJob, clock: Clock): number {
+  return (untilUs - clock.now()) / 1_000;
 }

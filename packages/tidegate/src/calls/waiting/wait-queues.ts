@@ -5,8 +5,8 @@
 // So an exhausted key holds up no jobs of other keys.
 
 import { IS_WORKER } from "../../platform/node-module.ts";
+import type { Reply } from "./calls-in-flight.ts";
 import { keyOfQueue } from "./queue-name.ts";
-import type { Reply } from "./send-window.ts";
 import { type Waiter, WaitQueue } from "./wait-queue.ts";
 
 export class WaitQueues {
@@ -34,6 +34,7 @@ export class WaitQueues {
       }
     }
 
+    // Nothing holds it up. It stays where it is; a newcomer joins the jobs ahead, or else opens a queue.
     const queue = waiter.queue ?? queuesAhead[0];
     this.join(waiter, queue?.name ?? waiter.names[0]!);
     return nowUs;
@@ -61,13 +62,13 @@ export class WaitQueues {
 
   /**
    * Makes a waiter's call through its queue, in which equal jobs share their answers.
-   * @returns undefined if the waiter must ask again; see SendWindow.ask().
+   * @returns undefined if the waiter must ask again; see CallsInFlight.add().
    */
   async ask(waiter: Waiter, nowUs: number, call: () => Promise<Reply>): Promise<Reply | undefined> {
     const { queue } = waiter;
     if (queue === undefined) return call();
 
-    queue.clearDenial();
+    queue.outlook.clearDenial();
     // A Cloudflare Worker may cancel the request of any job without notice, so none may depend on another's call.
     if (IS_WORKER) return call();
 

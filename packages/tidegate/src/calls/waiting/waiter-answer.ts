@@ -8,6 +8,7 @@ import { type Decision, isCounted } from "../../decisions/decision.ts";
 import type { Reservation } from "../../limiter.ts";
 import type { WaiterHint } from "../../policy/hints.ts";
 import { denies } from "../../ports/parts.ts";
+import type { Random } from "../../ports/random.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import { reportDecision } from "../lists/list-decision.ts";
 import { peekParts } from "../lists/take.ts";
@@ -18,8 +19,13 @@ import {
   type ReservationTerms,
 } from "../reservations/build-reservation.ts";
 import { findDenyingStep, type Step } from "./forecast.ts";
-import { drawRestMs } from "./queue-positions.ts";
 import { measureRoom, type Room } from "./room.ts";
+
+/** A job that had to yield pauses for at most a sixth of its wait so far, so that younger jobs rarely pass it. */
+const WAIT_PER_BACKOFF = 6;
+/** The pause is also at most 20 times the denial's time to retry, so that it does not slow down a fast limit. */
+const MAX_BACKOFF_IN_RETRIES = 20;
+const MAX_BACKOFF_MS = 1_000;
 
 export interface WaiterAnswer extends Reservation, Step {
   /** Only if the job had to yield to an older one: the minimum pause before it asks again. */
@@ -35,7 +41,7 @@ export function answerWaiter(
   terms: ReservationTerms,
   outcomes: readonly Outcome[],
 ): WaiterAnswer {
-  const decision = reportDecision(list, waiter, withoutDelays(list.parts));
+  const decision = reportDecision(withoutDelays(list), waiter);
   if (!decision.allowed) return answerDenial(list, waiter, decision, terms.id);
 
   // A waiter without an id has the limiter to itself, which answers at once. Its queue gains nothing from the room.
@@ -53,13 +59,14 @@ export async function answerGivenUp(
   const { deniedBy = "", turnMs = 0 } = waiter;
   const decisions = new Map(await peekParts(list.parts));
 
+  // The limit may have been removed since. Any part can then carry the denial.
   const part =
     list.parts.find(({ policy }) => policy.limitNames.includes(deniedBy)) ?? list.parts[0];
   const peeked = part && decisions.get(part);
   if (part && peeked && isCounted(peeked)) {
     decisions.set(part, toDenial(peeked, deniedBy, turnMs));
   }
-  return buildEmptyReservation(list, reportDecision(list, waiter, decisions), id);
+  return buildEmptyReservation(list, reportDecision(list.withDecisions(decisions), waiter), id);
 }
 
 function answerDenial(
@@ -71,35 +78,52 @@ function answerDenial(
   const { parts } = list.requests[findDeniedIndex(denial)]!;
   const answer = { ...buildEmptyReservation(list, denial, id), ...findDenyingStep(parts, denial) };
 
-  // A job rests only if it is behind an older one at every key that denied it. Elsewhere it must renew its position.
+  // A job backs off only if it is behind at every key that denied it. Elsewhere it must renew its position.
   const denied = list.parts.filter(denies);
   const isBehindEverywhere = denied.length > 0 && denied.every(isBehind);
   if (!isBehindEverywhere) return answer;
-  return { ...answer, restMs: drawRestMs(waiter, denial, list.context.random) };
+  return { ...answer, restMs: drawBackoffMs(waiter, denial, list.context.random) };
 }
 
+/** A store adds this field to its denial if the key has an older waiter. */
 function isBehind({ decision }: CallPart): boolean {
   return decision !== undefined && "isBehind" in decision;
 }
 
 /**
- * A leaky bucket allows a waiter only when its slot is nearly due. If the job slept for the rest, its timeout could end
- * meanwhile, and waste the slot. So this returns a decision without a delay for each part that has one.
+ * Returns the minimum pause of a job that had to yield. For example, after a wait of 3 s and a denial for 50 ms, it is
+ * 250 to 500 ms. It is random, because jobs that pause in step would leave permits idle.
  */
-function withoutDelays(parts: readonly CallPart[]): Map<CallPart, Decision> | undefined {
+function drawBackoffMs({ waitedMs }: WaiterHint, denial: Decision, random: Random): number {
+  const maxMs = Math.min(
+    Math.max(waitedMs, 0) / WAIT_PER_BACKOFF,
+    MAX_BACKOFF_IN_RETRIES * (denial.retryAfterMs ?? 0),
+    MAX_BACKOFF_MS,
+  );
+  return Math.floor((maxMs * (1 + random.next())) / 2);
+}
+
+/**
+ * A leaky bucket allows a waiter only when its slot is nearly due. If the job slept for the rest, its timeout could end
+ * meanwhile, and waste the slot. So we drop the delay from its decisions.
+ */
+function withoutDelays(list: PartList): PartList {
   let replaced: Map<CallPart, Decision> | undefined;
-  for (const part of parts) {
+  for (const part of list.parts) {
     if (!part.decision?.delayMs) continue;
     replaced ??= new Map();
     replaced.set(part, { ...part.decision, delayMs: 0 });
   }
-  return replaced;
+  return replaced === undefined ? list : list.withDecisions(replaced);
 }
 
 /** Turns a peek into a denial, with the numbers of the limit for which the job has waited. */
 function toDenial({ limits, ...peeked }: Decision, limitName: string, turnMs: number): Decision {
   const awaited = limits?.find(({ name }) => name === limitName);
-  const { name = peeked.limitName, ...numbers } = awaited ?? {};
   const retryAfterMs = Math.min(Math.max(Math.ceil(turnMs), 1), Number.MAX_SAFE_INTEGER);
-  return { ...peeked, ...numbers, limitName: name, allowed: false, delayMs: 0, retryAfterMs };
+  const denial = { ...peeked, allowed: false, delayMs: 0, retryAfterMs };
+  if (awaited === undefined) return denial;
+
+  const { name, ...numbers } = awaited;
+  return { ...denial, ...numbers, limitName: name };
 }

@@ -88,7 +88,7 @@ test("setPolicy replaces the option, and keeps the overrides of setOverride", ()
 test("overrides that have ended do not pile up", () => {
   const { clock, limiter, inMs } = start();
   const compiled = compilePolicy("api", API, { coordination: "local", region: "" });
-  contextOf(limiter).entries.set("api", compiled);
+  contextOf(limiter).entries.setCompiled("api", compiled);
   for (let index = 0; index < 1_000; index += 1) {
     limiter.setOverride("api", `key-${index}`, { blocked: true, until: inMs(10) });
     clock.advanceMs(1);

@@ -19,7 +19,7 @@ local NUMBERS_FORMAT = '<ddd'
 local NUMBERS_BYTES = 3 * Numbers.BYTES
 
 -- An entry lasts until the waiter's next try, at most MAX_KEEP_US away, and LATE_US longer in case that try is delayed.
--- Twins of the constants in policy/request.ts.
+-- Twins of the constants in policy/hints.ts.
 local MAX_KEEP_US = 10000000
 local LATE_US = 250000
 

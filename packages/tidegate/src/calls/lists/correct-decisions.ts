@@ -1,0 +1,63 @@
+// Corrects the decisions of a call after its rollback (undo-groups.ts). A part is one counter of the call, and a group
+// is the parts in one store or Redis Cluster slot.
+//
+// Suppose that the user's group has allowed a request with 4 units left, and the organisation's has denied it. After
+// the refund, the user has 5 again. That decision is stale, so we drop it, and the caller sees only the denial.
+
+import { type Decision, isCounted, withCrossed } from "../../decisions/decision.ts";
+import type { Crossing } from "../../policy/crossings.ts";
+import { denies } from "../../ports/parts.ts";
+import type { CallPart, Group } from "../../ports/store.ts";
+import type { AnsweredGroup } from "./groups.ts";
+
+/** The thresholds that a part has crossed, and that are still reached after its refund. */
+export interface StandingCrossings {
+  readonly part: CallPart;
+  readonly crossed: readonly Crossing[];
+}
+
+/** Returns the decisions that are still true, by part. */
+export function correctDecisions(
+  allParts: Group,
+  groups: readonly AnsweredGroup[],
+  standing: readonly StandingCrossings[],
+): Map<CallPart, Decision> {
+  const afterRefund = new Map(standing.map(({ part, crossed }) => [part, crossed]));
+  const crossed = allParts.flatMap((part) => afterRefund.get(part) ?? part.decision?.crossed ?? []);
+
+  // Thresholds that stay crossed must still be reported, once: the first denial gets them all.
+  const stale = findStaleParts(groups);
+  const current = allParts.filter((part) => !stale.has(part));
+  const firstDenied = current.find(denies);
+
+  const corrected = new Map<CallPart, Decision>();
+  for (const part of current) {
+    if (part.decision === undefined) continue;
+    corrected.set(part, withCrossed(part.decision, part === firstDenied ? crossed : []));
+  }
+  return corrected;
+}
+
+/** Only the groups that denied still have true numbers. A degraded decision stays too, because it shows an outage. */
+function findStaleParts(groups: readonly AnsweredGroup[]): Set<CallPart> {
+  const denying = groups.filter(({ parts }) => parts.some(denies));
+
+  // A replayed denial may not be the true reason for this one, so a new denial is preferred.
+  const newlyDenying = denying.filter((group) => !replaysRollback(group));
+  const current = new Set(newlyDenying.length > 0 ? newlyDenying : denying);
+
+  const others = groups.filter((group) => !current.has(group)).flatMap(({ parts }) => parts);
+  return new Set(others.filter(({ decision }) => !isDegraded(decision)));
+}
+
+/**
+ * Whether a group that denies only repeats the denial which an earlier rollback has recorded under the call's id. A
+ * store that really decides returns an entry in `receipts` for each part, even if that is undefined.
+ */
+function replaysRollback({ outcome }: AnsweredGroup): boolean {
+  return outcome.receipts.length === 0;
+}
+
+function isDegraded(decision: Decision | undefined): boolean {
+  return decision !== undefined && (decision.source === "fallback" || !isCounted(decision));
+}
