@@ -98,7 +98,11 @@ export const LAYERS: readonly Layer[] = [
   },
   { files: ["coordination/hybrid/"], may: [...DOWN, "coordination/central/"], packages: [] },
   {
-    files: ["coordination/gossip/index.ts", "coordination/gossip/counts/counting-store.ts"],
+    files: [
+      "coordination/gossip/index.ts",
+      "coordination/gossip/counts/counting-store.ts",
+      "coordination/gossip/counts/key-counts.ts",
+    ],
     may: [
       ...DOWN,
       "coordination/gossip/",
@@ -127,6 +131,7 @@ export const LAYERS: readonly Layer[] = [
     may: [
       ...DOWN,
       "coordination/gossip/counts/counting-store.ts",
+      "coordination/gossip/counts/key-counts.ts",
       "coordination/gossip/state-transfer/saved-gossip.ts",
       "coordination/gossip/wire/signed-transport.ts",
       "coordination/gossip/wire/state-page.ts",

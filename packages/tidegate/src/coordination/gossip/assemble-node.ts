@@ -113,16 +113,16 @@ type Counting = ReturnType<typeof assembleCounting>;
 function assembleCounting(options: GossipingOptions) {
   const { gossip, instance, region, telemetry } = options;
 
-  const context: NodeContext = createContext(options, (key) => policies.resolve(key));
+  const context: NodeContext = createContext(options, (key) => policies.update(key));
   const usage = new RemoteUsage(context, telemetry);
-  const policies = new KeyPolicies(options, usage);
+  const policies = new KeyPolicies(context, options);
 
   // A digest leaves out nodes with the version 0. So start at 1, and the peers find this node before its first write.
   const ownNode = new NodeState(instance, { address: gossip.transport.address, region });
   ownNode.bumpVersion();
   const replica: Replica = new Replica(ownNode, context.keys, (register, previous) => {
-    const isReset = resets.receive(register, previous);
-    return usage.add(register, previous, isReset);
+    const cutChange = resets.applyWrite(register, previous);
+    return usage.add(register, previous, cutChange);
   });
   replica.enterPhase("empty");
 

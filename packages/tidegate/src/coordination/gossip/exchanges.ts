@@ -13,10 +13,10 @@ import type { NodeContext } from "./counts/node-context.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import type { Joining } from "./membership/joining.ts";
 import type { Peers } from "./membership/peers.ts";
-import { Congestion } from "./replication/congestion.ts";
+import type { DeltaFilter } from "./replication/delta-writer.ts";
 import type { RemoteUsage } from "./replication/remote-usage.ts";
-import type { DeltaFilter, ReceivedMessage, Replica } from "./replication/replica.ts";
-import { RequestQueue } from "./replication/request-queue.ts";
+import type { ReceivedMessage, Replica } from "./replication/replica.ts";
+import { Requests } from "./replication/requests.ts";
 import { Timestamps } from "./replication/timestamps.ts";
 import type { PageServer } from "./state-transfer/page-server.ts";
 import type { StateTransfer } from "./state-transfer/state-transfer.ts";
@@ -39,15 +39,6 @@ export interface ExchangesOptions {
   readonly isLeaving: () => boolean;
 }
 
-/** The longest wait for an answer before the next peer is asked. */
-const MAX_TIMEOUT_ROUNDS = 2;
-
-/** The number of follow-up requests to one peer in a round. */
-const MAX_FOLLOW_UPS = 16;
-
-/** After this time, an unanswered request no longer holds back a new one. */
-const ASK_AGAIN_US = 50_000;
-
 /** The list of deltas ends with a marker of this size. */
 const END_MARK_BYTES = 1;
 
@@ -60,18 +51,13 @@ interface Outgoing {
 }
 
 export class Exchanges {
-  /** Paces the requests to several peers. Each one is sent by `ask()`. */
-  readonly queue: RequestQueue;
+  /** Starts exchanges, by sending their syn. */
+  readonly requests: Requests;
   readonly #context: NodeContext;
   readonly #options: ExchangesOptions;
   readonly #timestamps: Timestamps;
-  readonly #congestion = new Congestion();
   /** The buffer of all outgoing messages. Each one is sent before the next is written. */
   readonly #bytes = new ByteWriter();
-  /** When the open requests were sent, by address. Each round clears it, because some peers never answer. */
-  readonly #waitingSince = new Map<string, number>();
-  /** The follow-up requests in the present round, by address. */
-  readonly #followUps = new Map<string, number>();
   readonly #departure = withResolvers<void>();
 
   constructor(context: NodeContext, options: ExchangesOptions) {
@@ -79,45 +65,20 @@ export class Exchanges {
     this.#options = options;
     this.#timestamps = new Timestamps(context);
 
-    const { intervalMs, fanout } = options.gossip;
-    this.queue = new RequestQueue({
-      timer: options.timer,
+    const { gossip, timer, stateTransfer, isLeaving } = options;
+    this.requests = new Requests({
+      gossip,
+      timer,
       steady: context.steady,
-      send: (address) => this.ask(address),
-      timeoutMs: intervalMs / fanout,
-      maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs,
+      send: (address) => this.#sendSyn(address),
+      // A node that is leaving has no time to wait, and a state transfer that pauses would time out and start again.
+      isUrgent: (address, now) => isLeaving() || stateTransfer.isPageDue(address, now),
     });
   }
 
   /** Resolves when this node is leaving, and a peer has confirmed all its writes. */
   get departureConfirmed(): Promise<void> {
     return this.#departure.promise;
-  }
-
-  startRound(now: number): void {
-    this.#followUps.clear();
-    this.#waitingSince.clear();
-    this.#congestion.forgetIdlePeers(now);
-  }
-
-  /** Starts an exchange, unless the peer is congested. The queue waits for its answer. */
-  ask(address: string): void {
-    if (this.#isHeldBack(address)) return;
-
-    this.queue.expectAnswer(address);
-    this.#waitingSince.set(address, this.#context.steady());
-    this.#sendSyn(address);
-  }
-
-  /** Like `ask()`, for an address that may well not answer. Nothing waits for it. */
-  probe(address: string): void {
-    if (this.#isHeldBack(address)) return;
-    this.#sendSyn(address);
-  }
-
-  isWaitingFor(address: string): boolean {
-    const since = this.#waitingSince.get(address);
-    return since !== undefined && this.#context.steady() - since < ASK_AGAIN_US;
   }
 
   /**
@@ -131,6 +92,7 @@ export class Exchanges {
     const { header } = received;
 
     if (header.instance === replica.own.instance) {
+      // We have asked ourselves, under another address.
       peers.addOwnAddress(header.to, now);
       return;
     }
@@ -148,18 +110,17 @@ export class Exchanges {
   /** Reads a message, and charges its writes to the store. */
   #merge(bytes: Uint8Array, now: number): ReceivedMessage {
     const { replica, usage } = this.#options;
-    usage.startMessage();
-    const message = readMessage(bytes);
-    const received = replica.receive(message, now, this.#timestamps.decode(message.header.echo));
-    usage.endMessage();
-    return received;
+    return usage.countMessage(() => {
+      const message = readMessage(bytes);
+      return replica.receive(message, now, this.#timestamps.decode(message.header.echo));
+    });
   }
 
   #receiveSyn(syn: ReceivedMessage): void {
     const sender = this.#options.replica.find(syn.header.instance);
     if (sender === undefined || sender.liveness.isUnreachable) {
       // Ask a node that has just appeared at once. Its answer contains all counts, so our ack may decline a push.
-      this.#followUp(syn.header.address);
+      this.requests.followUp(syn.header.address);
     }
     this.#sendAck(syn);
   }
@@ -168,27 +129,22 @@ export class Exchanges {
   #receiveAnswer(answer: ReceivedMessage, bytes: number, now: number): void {
     const { peers, replica, isLeaving } = this.#options;
     const { header, roundTripUs } = answer;
-    this.queue.recordAnswer(header.askedAddress, bytes);
+    this.requests.queue.recordAnswer(header.askedAddress, bytes);
 
-    // If the sender has come back, do not wait for the next round to count it in.
     const sender = replica.find(header.instance);
-    if (sender?.liveness.isUnreachable && !peers.isUnreachable(sender, now)) {
-      peers.refresh(now);
+    if (sender !== undefined) {
+      peers.refreshIfReturned(sender, now);
     }
 
     if (header.kind === "ack") {
-      this.#congestion.recordAnswer(header.askedAddress, { roundTripUs, bytes }, now);
-      this.#waitingSince.delete(header.askedAddress);
+      this.requests.recordAck(header.askedAddress, { roundTripUs, bytes }, now);
       if (isLeaving()) {
         this.#receiveAckWhileLeaving(answer);
       } else {
         this.#receiveAck(answer);
       }
     }
-
-    if (!isLeaving()) {
-      this.queue.sendNext();
-    }
+    this.requests.queue.sendNext();
   }
 
   #receiveAck(ack: ReceivedMessage): void {
@@ -199,7 +155,7 @@ export class Exchanges {
 
     const wantsPage = this.#options.stateTransfer.receive(ack, this.#context.steady());
     if (wantsPage) {
-      this.ask(ack.header.address);
+      this.requests.ask(ack.header.address);
     } else {
       this.#followUpOrFinish(ack);
     }
@@ -213,44 +169,26 @@ export class Exchanges {
     this.#followUpOrFinish(ack);
 
     // Give the push time to arrive before asking for its confirmation.
-    this.#waitingSince.set(header.askedAddress, this.#context.steady());
+    this.requests.startWaitingFor(header.askedAddress);
 
     const peerHasAllWrites = (versions.get(own.instance) ?? 0) >= own.version;
     if (peerHasAllWrites) {
       this.#departure.resolve();
     } else if (!hasPushedAll) {
-      this.#followUp(header.address);
+      this.requests.followUp(header.address);
     }
   }
 
   #followUpOrFinish({ header, isComplete }: ReceivedMessage): void {
     const { replica, stateTransfer, joining } = this.#options;
     if (!isComplete) {
-      this.#followUp(header.address);
+      this.requests.followUp(header.address);
     } else if (!replica.catchUp.lacksCounts || stateTransfer.hasCompleted) {
       joining.recordComplete(header);
     }
   }
 
-  #followUp(address: string): void {
-    const count = this.#followUps.get(address) ?? 0;
-    if (count >= MAX_FOLLOW_UPS) return;
-
-    this.#followUps.set(address, count + 1);
-    this.ask(address);
-  }
-
-  #isHeldBack(address: string): boolean {
-    const { stateTransfer, isLeaving } = this.#options;
-    const now = this.#context.steady();
-
-    // A node that is leaving has no time to wait, and a state transfer that pauses would time out and start again.
-    const isUrgent = isLeaving() || stateTransfer.isPageDue(address, now);
-    return !isUrgent && this.#congestion.holdsBack(address, now);
-  }
-
   #sendSyn(to: string): void {
-    this.#congestion.recordRequest(to, this.#context.steady());
     const writer = this.#startMessage({ kind: "syn", to });
     writer.end();
     this.#options.transport.send(to, writer.bytes);
@@ -262,14 +200,15 @@ export class Exchanges {
     const to = header.address;
 
     // If a large answer is on its way from another node, a push would repeat its counts.
-    const declinesPush = this.queue.isBusy;
-    const isAhead = [...versions].some(([id, version]) => version > replica.versionOf(id));
-    if (!declinesPush && isAhead && this.#isNear(header)) {
-      this.queue.expectAnswer(to);
+    const declinesPush = this.requests.queue.isBusy;
+    const isPeerAhead = [...versions].some(([id, version]) => version > replica.versionOf(id));
+    if (!declinesPush && isPeerAhead && this.#isNear(header)) {
+      // Its push will follow, so our own requests wait for it as for an ack.
+      this.requests.queue.expectAnswer(to);
     }
 
     const writer = this.#startMessage({ kind: "ack", to, answered: syn, declinesPush });
-    const { isComplete } = replica.writeDeltas(writer, versions, this.#filterFor(header));
+    const { isComplete } = replica.deltaWriter.write(writer, versions, this.#filterFor(header));
     if (isComplete) {
       pageServer.writePage(writer, header, this.#context.steady());
     }
@@ -283,7 +222,7 @@ export class Exchanges {
 
     const writer = this.#startMessage({ kind: "push", to: header.address, answered: ack });
     const emptyLength = writer.bytes.length + END_MARK_BYTES;
-    const { isComplete } = replica.writeDeltas(writer, versions, this.#filterFor(header));
+    const { isComplete } = replica.deltaWriter.write(writer, versions, this.#filterFor(header));
     if (writer.bytes.length > emptyLength) {
       transport.send(header.address, writer.bytes);
     }
@@ -312,7 +251,7 @@ export class Exchanges {
     const { replica, gossip, stateTransfer } = this.#options;
     const { instance, address, region } = replica.own;
     const now = this.#context.steady();
-    replica.markOwnCurrent(now);
+    replica.own.markCurrent(now);
 
     const header: Header = {
       kind,

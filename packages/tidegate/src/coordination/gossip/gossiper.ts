@@ -7,6 +7,7 @@ import type { ActiveKey } from "./counts/counted-key.ts";
 import type { NodeContext } from "./counts/node-context.ts";
 import { Exchanges, type ExchangesOptions } from "./exchanges.ts";
 import type { Publisher } from "./replication/publisher.ts";
+import type { Requests } from "./replication/requests.ts";
 import { TriggeredUpdates } from "./replication/triggered-updates.ts";
 
 export interface GossiperOptions extends Omit<ExchangesOptions, "isLeaving"> {
@@ -33,6 +34,7 @@ export class Gossiper {
   readonly #context: NodeContext;
   readonly #options: GossiperOptions;
   readonly #exchanges: Exchanges;
+  readonly #requests: Requests;
   readonly #updates: TriggeredUpdates;
   #phase: Phase = "opening";
   #cancelNextRound: (() => void) | undefined;
@@ -42,6 +44,7 @@ export class Gossiper {
     this.#context = context;
     this.#options = options;
     this.#exchanges = new Exchanges(context, { ...options, isLeaving: () => this.#isStopping() });
+    this.#requests = this.#exchanges.requests;
     this.#updates = new TriggeredUpdates(context, {
       timer: options.timer,
       publisher: options.publisher,
@@ -78,7 +81,7 @@ export class Gossiper {
     if (this.#phase === "closed") return;
 
     this.#cancelNextRound?.();
-    this.#exchanges.queue.stop();
+    this.#requests.queue.stop();
     this.#updates.stop();
     this.#phase = "leaving";
     await this.#leave();
@@ -105,18 +108,18 @@ export class Gossiper {
     const now = this.#context.steady();
     const roundMs = this.#scheduleNextRound();
 
+    // Publish first, so that the messages of this round have the latest counts.
     this.#context.cluster.round += 1;
-    replica.markOwnCurrent(now);
+    replica.own.markCurrent(now);
     publisher.publish(now);
     peers.refresh(now);
-    this.#exchanges.startRound(now);
-    if (this.#phase === "opening") return;
+    this.#requests.startRound(now);
 
+    // The rest needs an open transport.
+    if (this.#phase === "opening") return;
     pageServer.dropIdleListings(now);
-    for (const address of this.#chooseProbes(now)) {
-      this.#exchanges.probe(address);
-    }
-    this.#exchanges.queue.start(this.#choosePartners(now), roundMs);
+    this.#sendProbes(now);
+    this.#requests.queue.start(this.#choosePartners(now), roundMs);
     joining.update(now);
   }
 
@@ -148,30 +151,34 @@ export class Gossiper {
     return [...far, ...near];
   }
 
-  /** Returns the addresses to ask besides the partners. */
-  #chooseProbes(now: number): Set<string> {
+  /** Asks a few addresses besides the partners. The round does not wait for their answers. */
+  #sendProbes(now: number): void {
     const { peers, stateTransfer, joining } = this.#options;
     const { hasJoined } = this.#context.cluster;
 
     const unreachableCount = hasJoined ? 1 : MAX_PROBES_WHILE_JOINING;
     const unreachable = this.#chooseRandom(peers.unreachable(), unreachableCount);
-    const transferSource = this.#chooseRandom(stateTransfer.startRound(now), 1);
+    // A node that lacks counts looks for a peer whose store it can copy.
+    const possibleSources = stateTransfer.startRound(now);
+    const transferSource = this.#chooseRandom(possibleSources, 1);
     // A slow peer in another region might not be asked again otherwise.
     const slow = hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
     // An address of this node may belong to another one by now.
     const own = peers.startOwnAddressChecks(now);
 
-    return new Set([...unreachable, ...slow, ...transferSource, ...own]);
+    for (const address of new Set([...unreachable, ...slow, ...transferSource, ...own])) {
+      this.#requests.probe(address);
+    }
   }
 
   /** Starts up to `max` exchanges between two rounds, and returns their number. */
   #askIdlePeers(max: number): number {
     // A peer that we have just asked gets the new counts in the push that follows its answer, unless it declines that.
     const near = this.#options.peers.near();
-    const idle = near.filter((address) => !this.#exchanges.isWaitingFor(address));
+    const idle = near.filter((address) => !this.#requests.isWaitingFor(address));
 
     const chosen = this.#chooseRandom(idle, max);
-    this.#exchanges.queue.add(chosen);
+    this.#requests.queue.add(chosen);
     return chosen.length;
   }
 
@@ -180,7 +187,7 @@ export class Gossiper {
     const { peers, publisher, replica, timer } = this.#options;
     const near = peers.near();
     publisher.publishAll(this.#context.steady());
-    replica.markOwnLeft();
+    replica.own.announceDeparture();
 
     const candidates = near.length > 0 ? near : [...peers.far().values()].flat();
     const targets = this.#chooseRandom(candidates, LEAVE_PEERS);
@@ -189,7 +196,7 @@ export class Gossiper {
     // Messages may be lost, and only an answer that was written after our push confirms it. So ask repeatedly.
     const askTargets = () => {
       for (const address of targets) {
-        if (!this.#exchanges.isWaitingFor(address)) this.#exchanges.ask(address);
+        if (!this.#requests.isWaitingFor(address)) this.#requests.ask(address);
       }
     };
     const cancels: (() => void)[] = [];

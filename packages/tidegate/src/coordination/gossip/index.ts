@@ -4,7 +4,7 @@ import { type Gossip, wrapGossip } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
 import { defaultMaxBytes } from "../../runtime/system.ts";
 import { createLimitLookup } from "./allowance/key-policies.ts";
-import { countingStore } from "./counts/counting-store.ts";
+import { CountingStore } from "./counts/counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
 import { GossipingStore } from "./gossiping-store.ts";
 
@@ -30,7 +30,7 @@ export function gossip(options: GossipOptions): Gossip {
   return wrapGossip({
     open: (context) => {
       const { clock, random, maxBytes = defaultMaxBytes() } = context;
-      const store = countingStore({ clock, random, maxBytes });
+      const store = new CountingStore({ clock, random, maxBytes });
       const instance = createInstance(random);
       const lookup = createLimitLookup(
         context.policies,

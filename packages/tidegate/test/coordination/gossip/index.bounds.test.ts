@@ -5,7 +5,7 @@ import type { GossipStatus } from "tidegate/internal";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
-import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
+import { CountingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
 import {
   type GossipOptions,
   validateGossip,
@@ -36,7 +36,7 @@ function createNode() {
   const counted: string[] = [];
   const store = new GossipingStore({
     gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]), secret: false }),
-    store: countingStore({ clock, random }),
+    store: new CountingStore({ clock, random }),
     clock: withSteady(clock),
     timer,
     random,
@@ -96,7 +96,7 @@ test("keys are found by policy and name, and take memory until they have no regi
   const node = nodeStateOf("00000000000000bb");
   node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
   for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
-  assert.deepEqual([keys.size, keys.fill], [2, usage.bytes / 10_000]);
+  assert.deepEqual([keys.size, keys.recordsFill], [2, usage.bytes / 10_000]);
   keys.filterActive(() => false);
   assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);
   keys.compact(node, 2);

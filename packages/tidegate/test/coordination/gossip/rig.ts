@@ -3,7 +3,7 @@
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
-import { countingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
+import { CountingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
 import { encodeDemand } from "../../../src/coordination/gossip/counts/demand.ts";
 import { limitIdsOf } from "../../../src/coordination/gossip/counts/limit-ids.ts";
 import {
@@ -25,7 +25,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   const clock = createManualClock();
   const began = clock.now();
   const random = createSeededRandom(1);
-  const store = countingStore({ clock, random });
+  const store = new CountingStore({ clock, random });
   const policy: Policy = createPolicy("api", { ...options, limits });
   const keys = new CountedKeys();
   const key = keys.activate("api", "k");

@@ -9,8 +9,8 @@
 // 6. With `maxOvershoot`, never report the few units that a key gets on credit       counts/credit.ts
 
 import type { Policy } from "../../../policy/policy.ts";
-import { createAvailability } from "../counts/availability.ts";
-import type { ActiveKey } from "../counts/counted-key.ts";
+import { type Availability, createAvailability } from "../counts/availability.ts";
+import type { ActiveKey, Share } from "../counts/counted-key.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import { advanceShares } from "../counts/partition-share.ts";
@@ -22,8 +22,8 @@ const UNREPORTED_FRACTION = 0.5;
 export class Allowance {
   readonly #context: NodeContext;
   readonly #reportEarly: (key: ActiveKey) => void;
-  /** The units that the key of the present request has left. All requests reuse this object, for speed. */
-  readonly #available = createAvailability();
+  /** All requests measure their key into this object, for speed. */
+  readonly #buffer = createAvailability();
 
   constructor(context: NodeContext, reportEarly: (key: ActiveKey) => void) {
     this.#context = context;
@@ -36,7 +36,7 @@ export class Allowance {
    */
   screen(key: ActiveKey, policy: Policy, cost: number, now: number): number {
     const { store, intervalUs, overUs } = this.#context;
-    const available = this.#available;
+    const available = this.#buffer;
     store.measureAvailability(policy, key.counted, intervalUs, available);
 
     // The store will deny a cost that is too large. If the key still has units, that request does not count as demand,
@@ -47,42 +47,45 @@ export class Allowance {
     key.demand.add(cost);
     key.fraction = 1;
 
-    const waitUs = fitsStore ? this.#applyRules(key, policy, cost, now) : 0;
+    const waitUs = fitsStore ? this.#applyRules(key, policy, cost, now, available) : 0;
     if (!fitsStore || waitUs > 0) {
       key.markOverLimit(now + overUs);
     }
     return waitUs;
   }
 
-  /** Applies rules 5, 4 and 3 to a request that the store would allow. Returns 0, or the wait of its denial. */
-  #applyRules(key: ActiveKey, policy: Policy, cost: number, now: number): number {
-    const shareWaitUs = this.#keepToShare(key, policy, cost);
-    if (shareWaitUs !== 0) return shareWaitUs;
-
-    if (now < key.overUntil) {
-      return thinOut(this.#context, { key, policy, cost, now }, this.#available);
+  /** Screens a request that the store would allow. Returns 0, or the wait of its denial. */
+  #applyRules(
+    key: ActiveKey,
+    policy: Policy,
+    cost: number,
+    now: number,
+    available: Availability,
+  ): number {
+    // During a partition, this side has only its share of the key.
+    const shares = advanceShares(this.#context, key.counted, policy);
+    if (shares !== undefined) {
+      const waitUs = this.#waitForShares(shares, policy, cost);
+      if (waitUs !== 0) return waitUs;
+      lowerToShares(available, shares);
     }
 
-    if (key.unpublished + cost > this.#maxUnreported(policy)) {
+    if (key.isOverLimit(now)) {
+      return thinOut(this.#context, { key, policy, cost, now }, available);
+    }
+
+    if (key.unpublished + cost > this.#maxUnreported(policy, available)) {
       this.#reportEarly(key);
     }
     return 0;
   }
 
-  /** During a partition, lowers `#available` to the share of this side. Returns 0 if the cost fits, or else a wait. */
-  #keepToShare(key: ActiveKey, policy: Policy, cost: number): number {
-    const shares = advanceShares(this.#context, key.counted, policy);
-    if (shares === undefined) return 0;
-
+  /** Returns 0 if a cost fits this side's share of each limit, or else a wait in microseconds. */
+  #waitForShares(shares: readonly Share[], policy: Policy, cost: number): number {
     const { intervalUs, overUs } = this.#context;
-    const available = this.#available;
-    // All limits of a policy are divided by the same fraction.
-    available.refill *= shares[0]!.part;
 
     let waitUs = 0;
     for (const [index, share] of shares.entries()) {
-      available.remaining = Math.min(available.remaining, share.left);
-
       // An unused share allows one request of any cost, as with `onStoreFailure: share`.
       const fullShare = share.part * policy.limits[index]!.limit;
       const missing = Math.min(cost, fullShare) - share.left;
@@ -97,10 +100,9 @@ export class Allowance {
     return Math.ceil(Math.min(waitUs, overUs));
   }
 
-  /** Returns how many units of the key this node may spend without an early report. */
-  #maxUnreported(policy: Policy): number {
+  /** Returns how many units this node may spend without an early report: 10, if 100 are left and there are 5 nodes. */
+  #maxUnreported(policy: Policy, { remaining, refill }: Availability): number {
     const { cluster, intervalUs, horizonUs } = this.#context;
-    const { remaining, refill } = this.#available;
 
     // Include the refill while a report travels, or a small, fast bucket would report all the time.
     const spendable = remaining + (refill * horizonUs) / intervalUs;
@@ -108,5 +110,14 @@ export class Allowance {
 
     // A policy with credit tolerates that many units, so a key near its limit need not report each request.
     return Math.max(ownPart, maxCreditOf(this.#context, policy));
+  }
+}
+
+/** Lowers the units that a key has left, and its refill, to the shares of this side of a partition. */
+function lowerToShares(available: Availability, shares: readonly Share[]): void {
+  // All limits of a policy are divided by the same fraction.
+  available.refill *= shares[0]!.part;
+  for (const share of shares) {
+    available.remaining = Math.min(available.remaining, share.left);
   }
 }

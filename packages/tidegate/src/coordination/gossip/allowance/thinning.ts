@@ -39,8 +39,8 @@ export function thinOut(
   available: Availability,
 ): number {
   const { key, cost, now } = request;
-  const ownDemand = key.demand.latest(context.horizonUs);
-  const fraction = findFraction(context, request, available, ownDemand);
+  const ownPerSecond = key.demand.latest(context.horizonUs);
+  const fraction = findFraction(context, request, available, ownPerSecond);
   key.fraction = fraction;
 
   // Requests pass evenly: at 1/3, every third one. The start is random, or all nodes would pass theirs at once.
@@ -55,7 +55,9 @@ export function thinOut(
     return 0;
   }
 
-  const untilTurnUs = (1_000_000 * (1 - key.turn) * cost) / (fraction * ownDemand);
+  // At 10 passing units a second, half a turn for a cost of 1 takes 50 ms.
+  const passingPerSecond = fraction * ownPerSecond;
+  const untilTurnUs = (1_000_000 * (1 - key.turn) * cost) / passingPerSecond;
   const waitUs = Math.ceil(Math.min(untilTurnUs, context.overUs));
   key.retryAt = now + waitUs;
   return waitUs;
@@ -66,10 +68,10 @@ function findFraction(
   context: NodeContext,
   request: KeyRequest,
   available: Availability,
-  ownDemand: number,
+  ownPerSecond: number,
 ): number {
   const { key, policy } = request;
-  let peerDemand = 0;
+  let peersPerSecond = 0;
   let { remaining } = available;
 
   // A register is the last report of a node about this key.
@@ -77,14 +79,15 @@ function findFraction(
     const demand = competingDemand(context, policy, register);
     if (demand === 0) continue;
 
-    peerDemand += demand;
+    peersPerSecond += demand;
     // Buckets can differ after a partition. Go by the emptiest, or the other nodes would take its refill for good.
     remaining = Math.min(remaining, remainingOnPeer(register, request, available.refill));
   }
 
   // If only this node gets requests, its count is exact, and the store can decide them all.
-  if (peerDemand === 0) return 1;
+  if (peersPerSecond === 0) return 1;
 
+  // The supply is the refill, plus the remaining units spread over `overUs`: the "next second" of the example.
   const refillPerUs = available.refill / context.intervalUs;
   // A fixed window has no refill, and its last units would go unused without this minimum.
   const minPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
@@ -93,7 +96,7 @@ function findFraction(
     MIN_SUPPLY * refillPerUs,
     minPerUs,
   );
-  return Math.min((1_000_000 * supplyPerUs) / (ownDemand + peerDemand), 1);
+  return Math.min((1_000_000 * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
 }
 
 /** Returns the units per second that a peer is asked for; 0 if it is gone, or does not share our count. */
@@ -106,13 +109,17 @@ function competingDemand(context: NodeContext, policy: Policy, register: Registe
 }
 
 /** Returns the units that a peer's emptiest bucket has above its reserve; Infinity if the policy has no bucket. */
-function remainingOnPeer(register: Register, { policy, now }: KeyRequest, refill: number): number {
+function remainingOnPeer(
+  register: Register,
+  { policy, now }: KeyRequest,
+  refillPerRound: number,
+): number {
   let remaining = Number.POSITIVE_INFINITY;
   for (let index = 0; index < policy.limits.length; index += 1) {
     const limit = policy.limits[index]!;
     if (isWindow(limit)) continue;
 
-    const reserve = Math.min(refill, MAX_RESERVE * limit.limit);
+    const reserve = Math.min(refillPerRound, MAX_RESERVE * limit.limit);
     remaining = Math.min(remaining, limit.limit - register.usedAt(policy, index, now) - reserve);
   }
   return remaining;

@@ -17,56 +17,49 @@ export interface OwnWindow {
 
 const NO_WINDOWS: readonly OwnWindow[] = [];
 
+/** Units of other nodes that were not charged, because they exceeded the largest debt of a bucket. */
+export interface Forgiven<Key> {
+  readonly units: number;
+  /** The peer's register that reported the last of them. */
+  readonly register: RegisterOf<Key>;
+}
+
 /**
- * There is one for each busy key, so the fields are flat. They are grouped by the part of the node that writes them.
- * Times are in microseconds of the steady clock.
+ * There is one for each busy key, so its fields are flat. Times are in microseconds of the steady clock.
  *
  * `Key` is always `CountedKey`, which cannot be imported here because it refers to this class.
  */
 export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
   /** The lasting record of the key, which also exists while only other nodes get requests. */
   readonly counted: Key;
+  /** The rate of requests on this node, whether they are allowed or not. */
   readonly demand = new Demand();
 
-  /** The key counts as over its limit until this time. Meanwhile it is thinned: only some of its requests pass. */
-  overUntil = Number.NEGATIVE_INFINITY;
-
-  // Thinning, in allowance/.
-  /** The fraction of requests that could pass at the last check. */
-  fraction = 1;
-  /** Each request adds its `fraction` here, and one passes whenever the sum reaches 1. Undefined before the first. */
-  turn: number | undefined;
-  /** When the last thinned request was asked to retry. */
-  retryAt = Number.POSITIVE_INFINITY;
-
-  // Publishing, in replication/publisher.ts and replication/own-windows.ts.
-  /** The register that `units` is relative to. Unlike `counted.own`, it stays set after the register is compacted. */
-  own: RegisterOf<Key> | undefined;
-  /** Units that this node has allowed since that register was created, less refunds. */
+  /** The register that this node wrote last. It stays set after compaction has removed it from `counted`. */
+  lastRegister: RegisterOf<Key> | undefined;
+  /** The running total: units allowed since that register was created, less refunds. It is ahead of the register. */
   units = 0;
   /** One entry for each limit that counts in windows. */
   windows = NO_WINDOWS;
-  /** Rounds in which the key had changed but was not published, for lack of room. */
-  roundsWaited = 0;
-  /** The time of the last write to the register, or else of the first round with only denials. */
-  silentSince: number | undefined;
+  #roundsWaited = 0;
+  #silentSince: number | undefined;
 
-  // Charging the units of peers, in replication/remote-usage.ts.
-  /** Units that exceeded a bucket's largest debt. They count again if the limits change before a later charge fits. */
-  forgiven = 0;
-  /** The register that reported the last of these units. */
-  forgivenOf: RegisterOf<Key> | undefined;
+  #overUntil = Number.NEGATIVE_INFINITY;
+  /** While the key is over its limit, only this fraction of its requests passes. It is 1 otherwise. */
+  fraction = 1;
+  /** Each such request adds its `fraction` here, and one passes whenever the sum reaches 1. Undefined at first. */
+  turn: number | undefined;
+  /** When the last request that missed its turn was asked to retry. */
+  retryAt = Number.POSITIVE_INFINITY;
 
-  /** @param own the open register of this node, if the key was active before. */
-  constructor(counted: Key, own: RegisterOf<Key> | undefined) {
+  #forgivenUnits = 0;
+  #forgivenFrom: RegisterOf<Key> | undefined;
+
+  /** @param register the open register of this node, if the key was active before. */
+  constructor(counted: Key, register: RegisterOf<Key> | undefined) {
     this.counted = counted;
-    this.own = own;
-    this.units = own?.units ?? 0;
-  }
-
-  /** Units that the store has counted, but that are in no register yet. */
-  get unpublished(): number {
-    return this.units - (this.own?.units ?? 0);
+    this.lastRegister = register;
+    this.units = register?.units ?? 0;
   }
 
   /** Records units that this node has allowed; below 0 for a refund. */
@@ -75,12 +68,69 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
     this.counted.recordSpent(units);
   }
 
-  markOverLimit(until: number): void {
-    this.overUntil = until;
+  /** Units that the store has counted, but that are in no register yet. */
+  get unpublished(): number {
+    return this.units - (this.lastRegister?.units ?? 0);
   }
 
-  /** After a reset, forgiven units must never count again. */
+  /** The rounds since the last write in which the key had changed, but found no room in the messages. */
+  get roundsWaited(): number {
+    return this.#roundsWaited;
+  }
+
+  waitOneRound(): void {
+    this.#roundsWaited += 1;
+  }
+
+  markPublished(now: number): void {
+    this.#roundsWaited = 0;
+    this.#silentSince = now;
+  }
+
+  /** Records a round with nothing to publish. Returns the time since the last write, or else the first such round. */
+  recordSilence(now: number): number {
+    this.#silentSince ??= now;
+    return now - this.#silentSince;
+  }
+
+  /** A key counts as over its limit for a while after each denial, here or on a peer. */
+  isOverLimit(now: number): boolean {
+    return now < this.#overUntil;
+  }
+
+  markOverLimit(until: number): void {
+    this.#overUntil = until;
+  }
+
+  clearOverLimit(): void {
+    this.#overUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  get hasForgivenUnits(): boolean {
+    return this.#forgivenUnits !== 0;
+  }
+
+  addForgiven(units: number, register: RegisterOf<Key>): void {
+    this.#forgivenUnits += units;
+    this.#forgivenFrom = register;
+  }
+
+  /** Returns the forgiven units and forgets them, so that they can be charged under new limits. */
+  takeForgiven(): Forgiven<Key> | undefined {
+    if (this.#forgivenFrom === undefined) return undefined;
+
+    const forgiven = { units: this.#forgivenUnits, register: this.#forgivenFrom };
+    this.forgetForgiven();
+    return forgiven;
+  }
+
+  forgetForgiven(): void {
+    this.#forgivenUnits = 0;
+    this.#forgivenFrom = undefined;
+  }
+
+  /** After a reset, the forgiven units must never count again. `takeForgiven()` then returns 0 of them. */
   cancelForgiven(): void {
-    this.forgiven = 0;
+    this.#forgivenUnits = 0;
   }
 }

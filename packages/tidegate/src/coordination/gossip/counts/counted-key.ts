@@ -40,7 +40,7 @@ export class CountedKey {
   active: ActiveKey | undefined;
   /** The units that all resets of the key have cleared. */
   cleared: Cut | undefined;
-  /** Most keys need none. */
+  /** Only a bucket that several nodes spend, or a key during a partition, needs them. */
   estimates: KeyEstimates | undefined;
 
   #resetAt: number | undefined;
@@ -57,7 +57,7 @@ export class CountedKey {
     return this.#resetAt;
   }
 
-  /** Units allowed on this node since the last `restartOverflow()`. */
+  /** Units allowed on this node since units of a peer last arrived. The twin lacks them. */
   get spentHere(): number {
     return this.#spentHere;
   }
@@ -78,11 +78,11 @@ export class CountedKey {
     }
   }
 
-  /** Call it when units of a peer arrive: a bucket's overflow is measured from one such report to the next. */
-  restartOverflow(): void {
+  /** Drops the twin, and counts `spentHere` from 0. Both describe the time between two arrivals of peers' units. */
+  dropTwin(): void {
     this.#spentHere = 0;
     if (this.estimates !== undefined) {
-      this.estimates.uncapped = undefined;
+      this.estimates.twin = undefined;
     }
   }
 
@@ -95,13 +95,16 @@ export class CountedKey {
   /** Call it after a reset or a change of limits, which make all conclusions from the old count wrong. */
   forgetEstimates(): void {
     if (this.estimates !== undefined) {
-      this.estimates.uncapped = undefined;
+      this.estimates.twin = undefined;
       this.estimates.shares = undefined;
     }
-    this.active?.markOverLimit(Number.NEGATIVE_INFINITY);
+    this.active?.clearOverLimit();
   }
 
-  /** Whether the file with this number has a state of the key that includes all writes of its registers. */
+  /**
+   * A node may save its counts in numbered files. Returns whether that file has the key's state as of the last write to
+   * any of its registers. A key with five changed registers is then saved once, instead of five times.
+   */
   isSavedIn(file: number): boolean {
     return this.#savedInFile === file;
   }
@@ -110,19 +113,27 @@ export class CountedKey {
     this.#savedInFile = file;
   }
 
+  /** Call it with each write to a register of the key. */
   markUnsaved(): void {
     this.#savedInFile = NO_FILE;
   }
 }
 
 export interface KeyEstimates {
-  /**
-   * By limit: the units that a bucket would have had in use at the time `at`, if it could refill beyond its capacity.
-   * The difference to the real bucket is its overflow. See replication/late-units.ts.
-   */
-  uncapped: { at: number; used: number[] } | undefined;
+  twin: Twin | undefined;
   /** By limit, and only during a partition. See partition-share.ts. */
   shares: Share[] | undefined;
+}
+
+/**
+ * A copy of a key's token buckets that keeps refilling when they are full. It shows how much refill the real ones have
+ * lost, which then pays for units that peers report late. See replication/late-units.ts.
+ */
+export interface Twin {
+  /** By the steady clock. */
+  readonly at: number;
+  /** By limit: the units in use at that time. Undefined for a limit that has no twin, such as a window. */
+  readonly used: (number | undefined)[];
 }
 
 /** The part of one limit that this side of a partition may spend. Times are by the wall clock. */
@@ -143,4 +154,10 @@ export interface Share {
 export function registersOf(key: CountedKey | undefined): readonly Register[] {
   if (key === undefined) return NO_REGISTERS;
   return key.own === undefined ? key.registers : [...key.registers, key.own];
+}
+
+/** Returns the number of nodes that spend a key, at least 1. It is an estimate: a node may have several registers. */
+export function countWriters(key: CountedKey, nodesInCluster: number): number {
+  const registerCount = key.registers.length + (key.own === undefined ? 0 : 1);
+  return Math.max(Math.min(registerCount, nodesInCluster), 1);
 }

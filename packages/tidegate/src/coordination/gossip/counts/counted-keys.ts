@@ -74,7 +74,7 @@ export class CountedKeys {
   /** Returns the estimates of a key for writing, and creates them if it has none. */
   ensureEstimates(key: CountedKey): KeyEstimates {
     if (key.estimates === undefined) {
-      key.estimates = { uncapped: undefined, shares: undefined };
+      key.estimates = { twin: undefined, shares: undefined };
       this.#addBytes(ESTIMATES_BYTES);
     }
     return key.estimates;
@@ -172,28 +172,32 @@ export class CountedKeys {
   }
 
   /** The fraction of the budget that the records take. */
-  get fill(): number {
+  get recordsFill(): number {
     return this.#bytes / this.#maxBytes;
   }
 
   /** The fraction of the budget that the records and the store take together. */
-  get totalFill(): number {
+  get fillWithStore(): number {
     return this.#totalUsage.bytes / this.#maxBytes;
   }
 
   /** Whether an active key must be evicted before another one is added. */
   get isFull(): boolean {
-    return this.#freeFill <= 0 && this.#activeFill > RESERVED_ACTIVE_FILL;
+    return this.#allowedGrowth <= 0 && this.#activeFill > RESERVED_ACTIVE_FILL;
   }
 
   /** How many more keys with one register would fit, if active keys were evicted to make room. */
-  get room(): number {
-    const availableFill = this.#freeFill + this.#activeFill - RESERVED_ACTIVE_FILL;
+  get roomForKeys(): number {
+    const availableFill = this.#allowedGrowth + this.#activeFill - RESERVED_ACTIVE_FILL;
     return (availableFill * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES);
   }
 
-  get #freeFill(): number {
-    return Math.max(MAX_TOTAL_FILL - this.totalFill, GUARANTEED_FILL - this.fill);
+  /**
+   * The fraction of the budget by which the records may still grow. If they take 20 % and the store 30 %, it is 45 %.
+   * If the store takes 80 %, it is still 30 %, and the store must evict keys.
+   */
+  get #allowedGrowth(): number {
+    return Math.max(MAX_TOTAL_FILL - this.fillWithStore, GUARANTEED_FILL - this.recordsFill);
   }
 
   get #activeFill(): number {

@@ -43,8 +43,7 @@ export class Credit {
     const { keys, cluster, steady } = this.#context;
     const now = steady();
     const active = keys.find(policy.name, key)?.active;
-    const isOverLimit = active !== undefined && now < active.overUntil;
-    if (isOverLimit) return false;
+    if (active?.isOverLimit(now)) return false;
 
     this.#fullAt ??= this.#allocateTable();
     const slot = hash(key, hash(policy.name, 0)) % this.#slotCount;

@@ -28,6 +28,9 @@ export interface WriterCut {
 /** The cleared units of each writer, by instance id. */
 export type Cut = ReadonlyMap<string, WriterCut>;
 
+/** Whether a received write has made the cut of its key clear more units. The key must then be counted again. */
+export type CutChange = "unchanged" | "grown";
+
 /** The last reset of a key by the writer of a register. */
 export interface Reset {
   /** The version of the write that published it. */

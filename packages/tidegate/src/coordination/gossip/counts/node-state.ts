@@ -6,6 +6,9 @@
 //
 //   0 ─── compacted ─── lowWatermark ─── perhaps missing ─── loggedAfter ─── in the log ─── version
 //
+// A message of limited size may end in the middle of a log. For example, a register was written at the versions 10 and
+// 90, and a message has the writes up to 50. Its sender then sets `consistentFrom` to its own version, at least 90.
+//
 // All times are in microseconds of this node's steady clock.
 
 import type { CountedKey, Register } from "./counted-key.ts";
@@ -37,15 +40,12 @@ export class NodeState implements Writer {
   lowWatermark = 0;
   /** Writes up to this version may be missing from the log, because this node or a relay has compacted them. */
   loggedAfter = 0;
-  /**
-   * Until `version` reaches this one, a truncated message may have left out newer writes. A busy register may then look
-   * idle, so a peer's low watermark must not be applied yet.
-   */
+  /** The version at which our copy has the last write of each register that it contains. */
   consistentFrom = 0;
 
   /** Our copy was complete at this time. Later writes may be missing. */
   asOf = Number.NEGATIVE_INFINITY;
-  /** That node had received all counts that its peers had published by this time. */
+  /** The oldest `asOf` that the node has of its own peers. So it needs no write from before this time again. */
   knownAsOf = Number.NEGATIVE_INFINITY;
   /** The `asOf` of an earlier run at the same address, if there was one. */
   startedAfter = Number.NEGATIVE_INFINITY;
@@ -59,6 +59,44 @@ export class NodeState implements Writer {
     this.instance = instance;
     this.address = address;
     this.region = region;
+  }
+
+  /**
+   * Whether a peer's low watermark may be applied to our copy. Otherwise it could remove a busy register, which only
+   * looks idle because its last write has not arrived.
+   */
+  get isConsistent(): boolean {
+    return this.version >= this.consistentFrom;
+  }
+
+  /** Records that all writes up to a version have arrived. */
+  raiseVersion(version: number): void {
+    this.version = Math.max(this.version, version);
+  }
+
+  /** Call it with the marks of a sender. Writes that its copy lacks are missing in ours too. */
+  inheritGaps(loggedAfter: number, consistentFrom: number): void {
+    this.loggedAfter = Math.max(this.loggedAfter, loggedAfter);
+    this.consistentFrom = Math.max(this.consistentFrom, consistentFrom);
+  }
+
+  raiseAsOf(time: number): void {
+    this.asOf = Math.max(this.asOf, time);
+  }
+
+  raiseKnownAsOf(time: number): void {
+    this.knownAsOf = Math.max(this.knownAsOf, time);
+  }
+
+  /** For this node's own state, which always has all its writes. Call it before a message reports their age. */
+  markCurrent(now: number): void {
+    this.asOf = now;
+  }
+
+  /** For this node's own state. */
+  announceDeparture(): void {
+    this.hasLeft = true;
+    this.bumpVersion();
   }
 
   /** Creates a register. Record its first write next. */

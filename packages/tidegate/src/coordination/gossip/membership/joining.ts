@@ -70,22 +70,21 @@ export class Joining {
     const { cluster } = this.#context;
     if (cluster.hasJoined) return;
 
-    const awaitsMembers = this.#awaitsMembers(now);
-    const { round } = cluster;
-    const { lastProgressAt } = this.#options.replica.catchUp;
-    if (this.#wait === undefined || awaitsMembers || this.#awaitsBeingListed(now)) {
-      // The timeouts do not run while this node has no way to reach its peers.
-      this.#wait = { since: now, round };
-    } else if (lastProgressAt > this.#wait.since) {
-      this.#wait = { since: lastProgressAt, round };
-    }
+    // The timeouts do not run while this node has no way to reach its peers.
+    const lacksMemberList = this.#lacksMemberList(now);
+    const wait =
+      this.#wait === undefined || lacksMemberList || this.#isShutOut(now)
+        ? { since: now, round: cluster.round }
+        : this.#restartAtProgress(this.#wait);
+    this.#wait = wait;
 
-    const waitedUs = now - this.#wait.since;
-    const hasStalled = waitedUs > ABSENT_US && round - this.#wait.round >= ABSENT_ROUNDS;
+    const waitedUs = now - wait.since;
+    const hasStalled = waitedUs > ABSENT_US && cluster.round - wait.round >= ABSENT_ROUNDS;
     this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
-    this.#hasTimedOut = hasStalled && (this.#slowPeers.length === 0 || waitedUs > SLOW_US);
+    const arePeersAbsent = this.#slowPeers.length === 0;
+    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_US);
 
-    const isOnlyNode = cluster.nodes === 1 && !awaitsMembers;
+    const isOnlyNode = cluster.nodes === 1 && !lacksMemberList;
     if (this.#hasTimedOut || isOnlyNode) {
       this.end();
     }
@@ -119,6 +118,14 @@ export class Joining {
     this.#joined.resolve();
   }
 
+  /** Returns a new wait if counts have arrived during this one. */
+  #restartAtProgress(wait: Wait): Wait {
+    const { lastProgressAt } = this.#options.replica.catchUp;
+    return lastProgressAt > wait.since
+      ? { since: lastProgressAt, round: this.#context.cluster.round }
+      : wait;
+  }
+
   /** Returns the peers that are running, but still owe us counts. */
   #findSlowPeers(): string[] {
     const { peers, transport, hasMerged } = this.#options;
@@ -129,7 +136,7 @@ export class Joining {
   }
 
   /** Whether the transport has no list of members yet, as before the first answer of DNS. */
-  #awaitsMembers(now: number): boolean {
+  #lacksMemberList(now: number): boolean {
     return this.#options.transport.knowsMembers?.() === false && now - this.#startedAt < MEMBERS_US;
   }
 
@@ -137,7 +144,7 @@ export class Joining {
    * A member that rejects our messages may have counts, and just not list this node yet. But it may also belong to
    * another cluster. So a node that reaches other peers stops waiting for it, or it would keep them all from starting.
    */
-  #awaitsBeingListed(now: number): boolean {
+  #isShutOut(now: number): boolean {
     const { transport, peers } = this.#options;
     if (transport.isRejected?.() !== true) return false;
 

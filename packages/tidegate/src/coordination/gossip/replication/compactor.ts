@@ -3,8 +3,17 @@
 //
 // A node numbers its writes with a rising version. It closes its idle registers by raising its low watermark: the
 // version up to which they are gone. The peers see that watermark, and follow. A later node finds that writes
-// are missing, and needs a state transfer: see state-transfer/. A node that has ended cannot raise its watermark, so
-// each peer does that for it, and finally forgets the node.
+// are missing, and needs a state transfer: see state-transfer/.
+//
+// A node that has ended cannot raise its watermark, so each peer does that for it. The end has three stages:
+//
+//   ended       It is unreachable, and has left or restarted. Or it is a stranger, unreachable and no member, and has
+//               been silent for an hour. We close its registers as they become old enough.
+//   retired     All its registers are compacted. Only its version is still listed in our messages.
+//   forgotten   Its record is removed, at least ten minutes after its last counts.
+//
+// A "horizon" is about the time that a count needs to reach all nodes, and a "retention" the time for which an idle
+// register is normally kept.
 //
 // Source: C. Baquero, P. S. Almeida, A. Shoker, "Pure Operation-Based Replicated Data Types" (2017), causal stability.
 
@@ -42,6 +51,24 @@ interface Checkpoint {
   readonly at: number;
 }
 
+/** If memory is "short", compaction does not wait for the peers. If it is "exhausted", all registers go at once. */
+type Memory = "sufficient" | "short" | "exhausted";
+
+/** The values that all nodes of one round share. */
+interface Round {
+  readonly now: number;
+  readonly memory: Memory;
+  /** Registers that were last written by this time may be closed. */
+  readonly closeUntil: number;
+  readonly peerAddresses: readonly string[];
+}
+
+/** A node may be both or neither. See the top of this file. */
+interface Standing {
+  readonly isStranger: boolean;
+  readonly hasEnded: boolean;
+}
+
 export class Compactor {
   readonly #context: NodeContext;
   readonly #replica: Replica;
@@ -60,39 +87,14 @@ export class Compactor {
    * @param peerAddresses the members of the cluster, and the other nodes that are reachable.
    */
   run(peerAddresses: readonly string[]): void {
-    const { keys, cluster, retentionUs, steady } = this.#context;
-    const { own } = this.#replica;
-    const now = steady();
-    const isShortOfMemory = this.#isShortOfMemory();
-    const closeUntil = isShortOfMemory ? now - this.#minIdleUs : this.#findSafeCloseTime(now);
-    const isOverfull = keys.fill >= 1;
-    const isStalled = now - cluster.stableAsOf > retentionUs;
+    const now = this.#context.steady();
+    const memory = this.#judgeMemory();
+    const closeUntil =
+      memory === "sufficient" ? this.#findSafeCloseTime(now) : now - this.#minIdleUs;
 
+    const round = { now, memory, closeUntil, peerAddresses };
     for (const node of this.#replica.nodes()) {
-      const { isUnreachable, isObsolete } = node.liveness;
-      const isStranger = node !== own && isUnreachable && !peerAddresses.includes(node.address);
-      const isGivenUp = isStranger && (isShortOfMemory || now - node.asOf > KEEP_SILENT_US);
-      // Being obsolete is not enough: if two running nodes have the same address, one of them is marked obsolete.
-      const hasEnded = (isObsolete && isUnreachable) || isGivenUp;
-
-      if (isOverfull) {
-        // Compact even the registers of running peers: a peer with more memory would not close them.
-        keys.compact(node, node.version);
-      } else if (hasEnded || node === own) {
-        this.#closeIdle(node, closeUntil, now);
-      }
-
-      if (hasEnded && node.lowWatermark === node.version) {
-        this.#retire(node, now);
-      } else {
-        this.#retiredAt.delete(node);
-      }
-
-      if (node.log.size > 0 && (isStranger || isStalled)) {
-        const asOf = hasEnded ? now : node.asOf;
-        const unknownPolicyAsOf = Math.max(asOf, isStranger ? now : node.asOf);
-        this.#removeExpired(node, { asOf, unknownPolicyAsOf });
-      }
+      this.#compactNode(node, round);
     }
   }
 
@@ -101,10 +103,47 @@ export class Compactor {
     return this.#retiredAt.has(node);
   }
 
-  #isShortOfMemory(): boolean {
-    const { room, fill, totalFill } = this.#context.keys;
-    const maxFill = totalFill >= NEARLY_FULL ? MAX_FILL_IF_NEARLY_FULL : MAX_FILL;
-    return room < 1 || fill >= maxFill;
+  #compactNode(node: NodeState, round: Round): void {
+    const { keys, cluster, retentionUs } = this.#context;
+    const { now } = round;
+    const standing = this.#judgeNode(node, round);
+
+    if (round.memory === "exhausted") {
+      // Compact even the registers of running peers: a peer with more memory would not close them.
+      keys.compact(node, node.version);
+    } else if (standing.hasEnded || node === this.#replica.own) {
+      this.#closeIdle(node, round);
+    }
+
+    if (standing.hasEnded && node.lowWatermark === node.version) {
+      this.#retire(node, now);
+    } else {
+      this.#retiredAt.delete(node);
+    }
+
+    // Watermarks stand still while some peer lacks counts, and a stranger's watermark no longer reaches us.
+    const isWatermarkStuck = standing.isStranger || now - cluster.stableAsOf > retentionUs;
+    if (isWatermarkStuck && node.log.size > 0) {
+      this.#removeExpired(node, standing, now);
+    }
+  }
+
+  #judgeNode(node: NodeState, { now, memory, peerAddresses }: Round): Standing {
+    const { isUnreachable, isObsolete } = node.liveness;
+    // A reachable node has not ended even if it is obsolete: of two running nodes with one address, one is marked so.
+    if (node === this.#replica.own || !isUnreachable) return { isStranger: false, hasEnded: false };
+
+    const isStranger = !peerAddresses.includes(node.address);
+    const mayStopWaiting = memory !== "sufficient" || now - node.asOf > KEEP_SILENT_US;
+    return { isStranger, hasEnded: isObsolete || (isStranger && mayStopWaiting) };
+  }
+
+  #judgeMemory(): Memory {
+    const { roomForKeys, recordsFill, fillWithStore } = this.#context.keys;
+    if (recordsFill >= 1) return "exhausted";
+
+    const maxFill = fillWithStore >= NEARLY_FULL ? MAX_FILL_IF_NEARLY_FULL : MAX_FILL;
+    return roomForKeys < 1 || recordsFill >= maxFill ? "short" : "sufficient";
   }
 
   get #minIdleUs(): number {
@@ -118,12 +157,12 @@ export class Compactor {
     return Math.min(now - idleUs, cluster.stableAsOf - horizonUs);
   }
 
-  /** Closes the registers of a node that were last written by `until`, and records a checkpoint for later rounds. */
-  #closeIdle(node: NodeState, until: number, now: number): void {
+  /** Closes the registers of a node that are old enough, and records a checkpoint for later rounds. */
+  #closeIdle(node: NodeState, { now, closeUntil }: Round): void {
     const checkpoints = this.#checkpoints.get(node) ?? [];
     this.#checkpoints.set(node, checkpoints);
 
-    const dueCount = checkpoints.findLastIndex(({ at }) => at <= until) + 1;
+    const dueCount = checkpoints.findLastIndex(({ at }) => at <= closeUntil) + 1;
     const latestDue = checkpoints.splice(0, dueCount).at(-1);
     if (latestDue !== undefined) {
       this.#context.keys.compact(node, latestDue.version);
@@ -163,12 +202,10 @@ export class Compactor {
   }
 
   /**
-   * While a peer is unreachable, watermarks stand still. But that peer will not need the registers whose units have
-   * expired, so they are removed one by one. Each round checks one slice of the versions.
-   * @param times the node's registers have no later writes up to `asOf`. Those of a policy that this node does not have
-   * are judged by `unknownPolicyAsOf`.
+   * Removes the registers whose units have expired, one by one, since no peer will need them. Each round checks one
+   * slice of the versions, so that all are checked once in each retention.
    */
-  #removeExpired(node: NodeState, times: { asOf: number; unknownPolicyAsOf: number }): void {
+  #removeExpired(node: NodeState, { isStranger, hasEnded }: Standing, now: number): void {
     const { keys, cluster, intervalUs, retentionUs, basePolicyOf } = this.#context;
     const sliceCount = Math.ceil(retentionUs / intervalUs);
     const sliceSize = Math.ceil((node.version - node.lowWatermark) / sliceCount);
@@ -176,8 +213,11 @@ export class Compactor {
 
     node.log.removeBetween(sliceStart, sliceStart + sliceSize, (register) => {
       const hasPolicy = basePolicyOf(register.key.policyName) !== undefined;
-      const asOf = hasPolicy ? times.asOf : times.unknownPolicyAsOf;
-      const hasExpired = register.expiresAt(retentionUs) + retentionUs < asOf;
+      // A node that may still run may have renewed the register since our copy was complete. We take that risk only
+      // for a stranger's register that does not count here anyway.
+      const isFinal = hasEnded || (isStranger && !hasPolicy);
+      const unchangedUntil = isFinal ? now : node.asOf;
+      const hasExpired = register.expiresAt(retentionUs) + retentionUs < unchangedUntil;
       if (hasExpired) {
         keys.detach(register);
       }

@@ -14,6 +14,9 @@ const MAX_CONGESTED_US = 4_000_000;
 /** Addresses come and go. A peer is forgotten if it was not asked for this long. */
 const FORGET_US = 60_000_000;
 
+/** Messages round their timestamps down to a microsecond. */
+const TIMESTAMP_ROUNDING_US = 1;
+
 interface Link {
   lastRequestAt: number;
   /** Whether the last request is still unanswered. */
@@ -47,9 +50,8 @@ export class Congestion {
     const link = this.#links.get(address);
     if (link === undefined) return;
 
-    // Messages round their timestamps down to a microsecond.
     const requestedAt = now - answer.roundTripUs;
-    const answersLastRequest = requestedAt + 1 >= link.lastRequestAt;
+    const answersLastRequest = requestedAt + TIMESTAMP_ROUNDING_US >= link.lastRequestAt;
     if (answersLastRequest) {
       link.isWaiting = false;
     }

@@ -10,13 +10,13 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { isWindow, usedOfLimit } from "../counts/availability.ts";
-import type { CountedKey, Register } from "../counts/counted-key.ts";
+import type { CountedKey, Register, Twin } from "../counts/counted-key.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 
 /**
- * The usual case: the peer reports regularly. To measure the overflow, each bucket has an uncapped twin, which keeps
- * refilling when it is full. If the bucket has 10 units in use and its twin -30, then 40 have overflowed.
+ * The usual case: the peer reports regularly. To measure the overflow, each bucket has a twin, which keeps refilling
+ * when it is full. If the bucket has 10 units in use and its twin -30, then 40 have overflowed.
  */
 export function payFromOverflow(
   context: NodeContext,
@@ -29,10 +29,7 @@ export function payFromOverflow(
   // The longest time that the units of a reachable peer can have been on their way.
   const lagUs = Math.max(now - groupOf(policy, cluster).reachableAsOf, 0) + intervalUs;
 
-  const { spentHere } = key;
-  const twin = key.estimates?.uncapped;
-  key.restartOverflow();
-
+  let nextTwin: Twin | undefined;
   for (let index = 0; index < policy.limits.length; index += 1) {
     const limit = policy.limits[index]!;
     const refillPerUs = limit.limit / limit.windowUs;
@@ -41,23 +38,50 @@ export function payFromOverflow(
     if (isWindow(limit) || maxOverflow < 1) continue;
 
     const used = usedOfLimit(policy, store.stateOf(policy, key), index);
-    const lastUsedByTwin = twin?.used[index];
-    let overflow = 0;
-    if (twin !== undefined && lastUsedByTwin !== undefined) {
-      const usedByTwin = lastUsedByTwin + spentHere - refillPerUs * (now - twin.at);
-      overflow = Math.min(Math.max(used - usedByTwin, 0), maxOverflow);
-    } else if (used <= spentHere + maxCreditOf(context, policy)) {
-      // There is no twin yet. This node's own units explain the bucket's level, so assume that it was full before them.
-      overflow = maxOverflow;
-    }
+    const twinUsed = usedByTwin(key, index, refillPerUs, now);
+    const lostRefill =
+      twinUsed === undefined
+        ? guessLostRefill(context, key, policy, used)
+        : Math.max(used - twinUsed, 0);
+    const overflow = Math.min(lostRefill, maxOverflow);
 
-    // The new twin is charged all late units, and the bucket only those beyond the overflow.
+    // The bucket is charged only the late units beyond the overflow. The twin is charged all of them, so that it keeps
+    // the rest of the overflow for the next report.
     const late = lateUnits[index]!;
-    const estimates = keys.ensureEstimates(key);
-    estimates.uncapped ??= { at: now, used: new Array(policy.limits.length) };
-    estimates.uncapped.used[index] = used - overflow + late;
     lateUnits[index] = Math.max(late - Math.floor(overflow), 0);
+    nextTwin ??= { at: now, used: new Array(policy.limits.length) };
+    nextTwin.used[index] = used - overflow + late;
   }
+
+  key.dropTwin();
+  if (nextTwin !== undefined) {
+    keys.ensureEstimates(key).twin = nextTwin;
+  }
+}
+
+/** Returns the units that the twin of a bucket has in use now; undefined if the bucket has no twin yet. */
+function usedByTwin(
+  key: CountedKey,
+  index: number,
+  refillPerUs: number,
+  now: number,
+): number | undefined {
+  const twin = key.estimates?.twin;
+  const usedThen = twin?.used[index];
+  if (twin === undefined || usedThen === undefined) return undefined;
+
+  return usedThen + key.spentHere - refillPerUs * (now - twin.at);
+}
+
+/** Without a twin: if this node's own units explain a bucket's level, assume that it was full for long before them. */
+function guessLostRefill(
+  context: NodeContext,
+  key: CountedKey,
+  policy: Policy,
+  used: number,
+): number {
+  const wasFull = used <= key.spentHere + maxCreditOf(context, policy);
+  return wasFull ? Number.POSITIVE_INFINITY : 0;
 }
 
 /**
@@ -76,7 +100,7 @@ export function payAfterSilence(
   const now = steady();
   const silenceUs = now - Math.max(peer.asOf, peer.startedAfter);
   const isFirstContact = !Number.isFinite(peer.asOf);
-  key.restartOverflow();
+  key.dropTwin();
 
   for (const [index, limit] of policy.limits.entries()) {
     if (isWindow(limit)) continue;

@@ -4,6 +4,9 @@
 // the present window, and `baseBefore` at the start of the one before. So a check adds to only one number.
 //
 //   0 ─── older ─── baseBefore ─── previous window ─── base ─── present window ─── units
+//
+// The total is that of the key's present register, its record for the peers. A mark is below 0 if its window began
+// during an earlier register, or if refunds have taken the total below 0.
 
 import { type CompiledLimit, windowStart } from "../../../algorithms/dispatch.ts";
 import type { Policy } from "../../../policy/policy.ts";
@@ -18,22 +21,25 @@ import { ALL_UNITS, type WindowCount } from "../counts/window-counts.ts";
 /** The next window starts one length later, and the one after it two. Calendar windows vary, so take the middle. */
 const NEXT_WINDOW_WITHIN = 1.5;
 
-/** Moves the marks of a key to the present windows. Call it before a request is counted. */
+/** Moves the marks of a key to the present windows, and creates those that it lacks. Call it before each request. */
 export function startWindows(context: NodeContext, key: ActiveKey, policy: Policy): void {
   const now = context.wall();
-  let index = 0;
+  // Buckets have no entry in `key.windows`, so it has its own index.
+  let windowIndex = 0;
   for (const limit of policy.limits) {
     if (!isWindow(limit)) continue;
 
     const start = windowStart(limit, now);
-    if (index === key.windows.length) {
+    if (windowIndex === key.windows.length) {
+      const { lastRegister } = key;
       const window =
-        resumeWindow(context, key.own, policy, limit) ?? createWindow(start, key.own?.units ?? 0);
+        resumeWindow(context, lastRegister, policy, limit) ??
+        createWindow(start, lastRegister?.units ?? 0);
       // An array that grows by push() would reserve spare room.
       key.windows = key.windows.concat(window);
     }
-    advanceWindow(key.windows[index]!, limit, start, key.units);
-    index += 1;
+    advanceWindow(key.windows[windowIndex]!, limit, start, key.units);
+    windowIndex += 1;
   }
 }
 
@@ -63,6 +69,7 @@ export function rebase(key: ActiveKey, units: number): void {
 /** Converts the marks of a window to the counts that peers get. */
 export function reportWindow(window: OwnWindow, units: number, moment: Moment): WindowCount {
   const { start, base, baseBefore } = window;
+  // The whole register is from the present window. That is the usual case, so it has a short form.
   const hasAllUnits = base <= 0 && base === baseBefore;
   return {
     startedAt: moment.steadyNow - (moment.now - start),
@@ -107,6 +114,7 @@ function resumeWindow(
   if (reported === undefined) return undefined;
 
   const { units } = register;
+  // ALL_UNITS means that the window began with the register, at 0. But its count must not be negative.
   const base = reported.present === ALL_UNITS ? Math.min(units, 0) : units - reported.present;
   // The reported start is not exact, so find the window by its middle.
   const middle = wall() - (steady() - reported.startedAt) + limit.windowUs / 2;

@@ -4,6 +4,8 @@
 //
 // A message has a digest, which is the sender's version of each node, and deltas: for some nodes, the writes that the
 // receiver lacks. Old writes are compacted: each node's registers are removed up to a version, its low watermark.
+// If we lack writes that the sender has compacted, we have a gap, and must copy a peer's whole store. A node that ended
+// long ago is forgotten: its units stay in the store, so its registers must not count if a peer sends them again.
 
 import type { Register } from "../counts/counted-key.ts";
 import type { CountedKeys } from "../counts/counted-keys.ts";
@@ -11,9 +13,9 @@ import type { Cut, Total } from "../counts/cut.ts";
 import { NodeState } from "../counts/node-state.ts";
 import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
 import type { Delta, DigestEntry, Message, ReceivedRegister } from "../wire/message.ts";
-import type { MessageWriter } from "../wire/message-writer.ts";
 import type { PageHead } from "../wire/state-page.ts";
 import { CatchUp } from "./catch-up.ts";
+import { DeltaWriter } from "./delta-writer.ts";
 
 /** The maximum number of tracked nodes, including their earlier runs. */
 const MAX_NODES = 2_048;
@@ -47,21 +49,6 @@ export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "pa
   readonly isComplete: boolean;
 }
 
-/** Selects the writes that a peer needs. */
-export interface DeltaFilter {
-  readonly needsNode: (node: NodeState) => boolean;
-  readonly needsRegister: (register: Register) => boolean;
-}
-
-const EVERYTHING: DeltaFilter = { needsNode: () => true, needsRegister: () => true };
-
-/** The writes of a node after the version `from`, up to the version `to`. */
-export interface WrittenDelta {
-  readonly node: NodeState;
-  readonly from: number;
-  readonly to: number;
-}
-
 /** The circumstances of a message. Times are by the steady clock. */
 interface Arrival {
   readonly now: number;
@@ -80,12 +67,12 @@ export class Replica {
   readonly catchUp = new CatchUp();
   /** By instance, which is the id of one run of a node. */
   readonly #nodes = new Map<string, NodeState>();
+  /** Writes the deltas of outgoing messages. */
+  readonly deltaWriter = new DeltaWriter(this.#nodes);
   readonly #keys: CountedKeys;
   readonly #onUpdate: OnUpdate;
   #phase: StartPhase = "joined";
   #forgottenAsOf = NEVER;
-  /** Selects the first node of the next message. It moves on, so that each node finds room in some message. */
-  #cursor = 0;
 
   constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
     this.own = ownNode;
@@ -101,17 +88,13 @@ export class Replica {
   receive(message: Message, now: number, askedAt: number): ReceivedMessage {
     const { header, digest, deltas, isTruncated, page } = message;
     const isAnswer = askedAt !== NEVER;
-    let isComplete = !isTruncated && deltas.every((delta) => delta.isComplete);
+    const arrival = { now, askedAt, senderHasJoined: header.hasJoined };
 
+    const isSentInFull = !isTruncated && deltas.every((delta) => delta.isComplete);
+    let isComplete = isSentInFull;
     if (isAnswer) {
-      const arrival = { now, askedAt, senderHasJoined: header.hasJoined };
-      let hasNewWrites = false;
-      for (const delta of deltas) {
-        const hasAdvanced = this.#mergeDelta(delta, arrival);
-        hasNewWrites ||= hasAdvanced;
-        isComplete &&= this.versionOf(delta.instance) >= delta.to;
-      }
-
+      const { hasNewWrites, isMergedInFull } = this.#mergeDeltas(deltas, arrival);
+      isComplete = isSentInFull && isMergedInFull;
       if (!isComplete) this.catchUp.recordTruncation(now);
       if (!isComplete && hasNewWrites) this.catchUp.recordProgress(now);
     }
@@ -122,39 +105,6 @@ export class Replica {
 
     const versions = versionsOf(digest);
     return { header, digest, page, isAnswer, roundTripUs: now - askedAt, versions, isComplete };
-  }
-
-  /**
-   * Writes the registers that a peer lacks, as far as they fit, and ends the message's list of deltas.
-   * @param peerVersions the peer's version of each instance.
-   */
-  writeDeltas(
-    writer: MessageWriter,
-    peerVersions: ReadonlyMap<string, number>,
-    { needsNode, needsRegister } = EVERYTHING,
-  ): { isComplete: boolean; deltas: WrittenDelta[] } {
-    const peerVersionOf = ({ instance }: NodeState) => peerVersions.get(instance) ?? 0;
-    const due = [...this.#nodes.values()].filter((node) => {
-      return node.version > peerVersionOf(node) && !node.isForgotten && needsNode(node);
-    });
-
-    const deltas: WrittenDelta[] = [];
-    while (deltas.length < due.length && !writer.isFull) {
-      const node = due[(this.#cursor + deltas.length) % due.length]!;
-      const from = peerVersionOf(node);
-      const to = writer.delta(node, from, needsRegister);
-      deltas.push({ node, from, to });
-    }
-
-    const isTruncated = deltas.length < due.length;
-    writer.end({ isTruncated });
-
-    const isComplete = !isTruncated && deltas.every(({ node, to }) => to === node.version);
-    if (!isComplete) {
-      // The last delta may have been cut short, so the next message begins with it, unless it was the only one.
-      this.#cursor += Math.max(deltas.length - 1, 1);
-    }
-    return { isComplete, deltas };
   }
 
   /** All nodes, including this one. */
@@ -186,22 +136,6 @@ export class Replica {
     this.#phase = phase;
   }
 
-  /** This node always has all its own writes. Call this before a message reports their age. */
-  markOwnCurrent(now: number): void {
-    this.own.asOf = now;
-  }
-
-  /** Records that this node has the counts of all peers up to a time. */
-  raiseOwnKnownAsOf(time: number): void {
-    this.own.knownAsOf = Math.max(this.own.knownAsOf, time);
-  }
-
-  /** Announces that this node stops. */
-  markOwnLeft(): void {
-    this.own.hasLeft = true;
-    this.own.bumpVersion();
-  }
-
   /** Nodes that ended before this time may have been removed here, although the store includes their units. */
   get forgottenAsOf(): number {
     return this.#forgottenAsOf;
@@ -227,9 +161,9 @@ export class Replica {
     if (node === undefined || node.version < entry.version) return;
 
     // Our copy is as complete as the sender's, so it is also as recent.
-    node.asOf = Math.max(node.asOf, askedAt - entry.ageUs);
-    node.knownAsOf = Math.max(node.knownAsOf, askedAt - entry.knownAgeUs);
-    if (node.version >= node.consistentFrom) {
+    node.raiseAsOf(askedAt - entry.ageUs);
+    node.raiseKnownAsOf(askedAt - entry.knownAgeUs);
+    if (node.isConsistent) {
       this.#keys.compact(node, entry.lowWatermark);
     }
   }
@@ -244,53 +178,69 @@ export class Replica {
     const isPeerAhead = version > own.version || lowWatermark > own.lowWatermark;
     if (!isPeerAhead || version > MAX_VERSION) return;
 
-    own.version = Math.max(version, own.version) + 1;
+    own.raiseVersion(version);
+    own.bumpVersion();
     this.#keys.compact(own, own.version);
   }
 
-  /** Returns whether our version of the delta's node has advanced. */
-  #mergeDelta(delta: Delta, arrival: Arrival): boolean {
+  #mergeDeltas(
+    deltas: readonly Delta[],
+    arrival: Arrival,
+  ): { hasNewWrites: boolean; isMergedInFull: boolean } {
+    let hasNewWrites = false;
+    let isMergedInFull = true;
+    for (const delta of deltas) {
+      const versionBefore = this.versionOf(delta.instance);
+      this.#mergeDelta(delta, arrival);
+
+      const version = this.versionOf(delta.instance);
+      hasNewWrites ||= version > versionBefore;
+      isMergedInFull &&= version >= delta.to;
+    }
+    return { hasNewWrites, isMergedInFull };
+  }
+
+  #mergeDelta(delta: Delta, arrival: Arrival): void {
     const hasAge = delta.ageUs < 1_000 * MAX_AGE_MS;
     const asOf = hasAge ? arrival.askedAt - delta.ageUs : undefined;
     const node = this.#admitNode(delta, asOf);
-    if (node === undefined) return false;
+    if (node === undefined) return;
 
     const versionBefore = node.version;
+    const isNewer = delta.to > versionBefore;
     if (node.isForgotten) {
       this.#skipForgottenWrites(node, delta, asOf);
     }
 
-    // An empty node that joins a running cluster needs a state transfer even if nothing is compacted, because a total
-    // does not show how far a bucket has refilled since.
-    const isJoiningEmpty = this.#phase === "empty" && arrival.senderHasJoined;
-    const hasOldTotals = isJoiningEmpty && versionBefore === 0 && delta.registers.length > 0;
     const lacksCompactedWrites = delta.loggedAfter > node.version;
-    if (hasOldTotals || lacksCompactedWrites) {
+    const hasOldTotals = versionBefore === 0 && delta.registers.length > 0;
+    if (lacksCompactedWrites || (hasOldTotals && this.#isJoiningEmpty(arrival))) {
       this.catchUp.recordGap();
     }
-
-    const isNewer = delta.to > versionBefore;
     if (isNewer) {
-      node.loggedAfter = Math.max(node.loggedAfter, Math.min(delta.loggedAfter, MAX_VERSION));
-      node.consistentFrom = Math.max(node.consistentFrom, delta.consistentFrom);
+      node.inheritGaps(Math.min(delta.loggedAfter, MAX_VERSION), delta.consistentFrom);
     }
 
-    for (const received of delta.registers) {
-      if (received.version <= node.version) continue;
-      // The next round makes room, and the sender then repeats the rest.
-      if (!this.#hasRoomFor(received)) return node.version > versionBefore;
-      this.#mergeRegister(node, received, arrival.now);
-    }
+    // If the memory is full, the next round makes room, and the sender then repeats the rest.
+    const hadRoom = this.#mergeRegisters(node, delta.registers, arrival.now);
+    if (!hadRoom) return;
 
-    node.version = Math.max(node.version, delta.to);
+    node.raiseVersion(delta.to);
+    if (delta.isComplete) {
+      node.raiseAsOf(arrival.askedAt - delta.ageUs);
+    }
     if (isNewer && !delta.hasLeft) {
       // A node that still writes has not left, even if a forged message claimed so.
       node.hasLeft = false;
     }
-    if (delta.isComplete) {
-      node.asOf = Math.max(node.asOf, arrival.askedAt - delta.ageUs);
-    }
-    return node.version > versionBefore;
+  }
+
+  /**
+   * An empty node that joins a running cluster has a gap even if nothing is compacted, because a total does not show
+   * how far a bucket has refilled since.
+   */
+  #isJoiningEmpty({ senderHasJoined }: Arrival): boolean {
+    return this.#phase === "empty" && senderHasJoined;
   }
 
   /**
@@ -339,7 +289,7 @@ export class Replica {
 
   /** The store already includes the units of a forgotten node, so we take its version without its registers. */
   #skipForgottenWrites(node: NodeState, delta: Delta, asOf: number | undefined): void {
-    node.version = Math.max(node.version, delta.to);
+    node.raiseVersion(delta.to);
     this.#keys.compact(node, node.version);
 
     // If the node turns out to have run since, we may have skipped new units.
@@ -350,10 +300,20 @@ export class Replica {
     }
   }
 
+  /** Merges the writes that are new here, in order. Returns false if it stopped because the memory is full. */
+  #mergeRegisters(node: NodeState, writes: readonly ReceivedRegister[], now: number): boolean {
+    for (const received of writes) {
+      if (received.version <= node.version) continue;
+      if (!this.#hasRoomFor(received)) return false;
+      this.#mergeRegister(node, received, now);
+    }
+    return true;
+  }
+
   /** Only a new register needs memory. A file is read only once, so loading goes on even if the memory is full. */
   #hasRoomFor(received: ReceivedRegister): boolean {
     const isNew = received.names !== undefined;
-    const isFull = this.#keys.fill >= 1;
+    const isFull = this.#keys.recordsFill >= 1;
     return !isNew || !isFull || this.#phase === "loading";
   }
 

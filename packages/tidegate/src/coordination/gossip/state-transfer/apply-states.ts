@@ -13,8 +13,8 @@ import { mapLimits, type State } from "../../../algorithms/state/state.ts";
 import { moveCount, startOfCount } from "../../../algorithms/window-count.ts";
 import { isWindow } from "../counts/availability.ts";
 import { type Register, registersOf } from "../counts/counted-key.ts";
-import { type KeyCount, raiseTo, stateOfCount } from "../counts/counting-store.ts";
 import { type Cut, type Total, unitsAfter } from "../counts/cut.ts";
+import { type KeyCount, raiseTo, stateOfCount } from "../counts/key-counts.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import {
   addRemoteUnits,
@@ -49,7 +49,13 @@ interface Batch extends ApplyOptions {
   readonly context: NodeContext;
   readonly moment: Moment;
   /** Reused for each charge. */
-  readonly pending: RemoteUnits;
+  readonly buffer: RemoteUnits;
+}
+
+/** One of our registers, and the total of it that the sender had counted; undefined if it never had the register. */
+interface RegisterPair {
+  readonly ours: Register;
+  readonly theirs: Total | undefined;
 }
 
 /** The counts in `states` are modified. */
@@ -61,7 +67,7 @@ export function applyStates(
   const { store, steady } = context;
   const now = store.now();
   const moment = { now, steadyNow: steady() };
-  const batch = { ...options, context, moment, pending: createRemoteUnits(MAX_LIMITS) };
+  const batch = { ...options, context, moment, buffer: createRemoteUnits(MAX_LIMITS) };
   const differences = { hasHigher: false, hasLower: false };
 
   for (const state of states) {
@@ -71,13 +77,13 @@ export function applyStates(
     }
 
     // A key that is unused on the sender counts as empty, under our limits.
-    const ourCount = store.countOf(policy, key, now);
+    const ourCount = store.counts.get(policy, key, now);
     const theirCount = state.count ?? (ourCount ? emptyCount(ourCount.limits) : undefined);
     if (theirCount === undefined) continue;
 
     const corrected = correctCount(state, theirCount, batch);
     if (options.replaces || ourCount === undefined) {
-      store.setCount(policy, key, corrected, now);
+      store.counts.set(policy, key, corrected, now);
     } else {
       const difference = raiseTo(ourCount.limits, stateOfCount(ourCount, now), corrected);
       differences.hasHigher ||= difference > 0;
@@ -87,38 +93,52 @@ export function applyStates(
   return differences;
 }
 
-/** Converts a count from the sender's registers to ours. */
-function correctCount(state: KeyState, count: KeyCount, batch: Batch): KeyCount {
-  const counted = batch.context.keys.find(state.policy, state.key);
-  // Only the units after this cut, the result of all resets of the key, count.
-  const cut = counted?.cleared;
-  const pairs = registersOf(counted).map((register) => {
-    return { register, included: findIncludedTotal(register, state, batch) };
+/** Converts the sender's count of a key from its registers to ours. The result may be that count, modified. */
+function correctCount(state: KeyState, theirCount: KeyCount, batch: Batch): KeyCount {
+  const record = batch.context.keys.find(state.policy, state.key);
+  const ownUnpublished = record?.active?.unpublished ?? 0;
+  const pairs = registersOf(record).map((ours): RegisterPair => {
+    return { ours, theirs: findIncludedTotal(ours, state, batch) };
   });
 
-  // If the sender lacks a reset, its count is useless. We start from 0, and add our registers.
-  const lacksReset = pairs.some(({ register: { reset }, included }) => {
-    return reset !== undefined && reset.version > (included?.version ?? 0);
-  });
-  const corrected = lacksReset ? emptyCount(count.limits) : count;
+  // Only the units after the cut, the totals that all resets of the key have cleared, count.
+  const cut = record?.cleared;
+  const unitsOf = ({ node }: Register, total: Total | undefined) => {
+    return total === undefined ? 0 : unitsAfter(cut, node.instance, total);
+  };
 
-  const charges = pairs.map(({ register, included }): Charge => {
-    const { instance } = register.node;
-    const alreadyCounted = included && !lacksReset ? unitsAfter(cut, instance, included) : 0;
-    return { source: register, units: unitsAfter(cut, instance, register) - alreadyCounted };
-  });
-  const ownUnpublished = counted?.active?.unpublished ?? 0;
-  const stillToCome = lacksReset ? 0 : sumUnitsStillToCome(state, cut, batch);
-  charges.push(chargeOfPresent(ownUnpublished - stillToCome));
+  if (pairs.some(lacksOurReset)) {
+    // The sender's count has units that a reset has cleared. So start from 0, and add our registers.
+    const totals = pairs.map(({ ours }) => ({ source: ours, units: unitsOf(ours, ours) }));
+    return chargeAll(
+      emptyCount(theirCount.limits),
+      [...totals, chargeOfPresent(ownUnpublished)],
+      batch,
+    );
+  }
 
+  const differences = pairs.map(({ ours, theirs }) => {
+    return { source: ours, units: unitsOf(ours, ours) - unitsOf(ours, theirs) };
+  });
+  const outsideRegisters = ownUnpublished - sumUnitsStillToCome(state, cut, batch);
+  return chargeAll(theirCount, [...differences, chargeOfPresent(outsideRegisters)], batch);
+}
+
+function lacksOurReset({ ours: { reset }, theirs }: RegisterPair): boolean {
+  return reset !== undefined && reset.version > (theirs?.version ?? 0);
+}
+
+/** Adds charges to a count in place, and returns it. */
+function chargeAll(count: KeyCount, charges: Charge[], { moment, buffer }: Batch): KeyCount {
   // Refunds come last, because a count stops at 0.
   charges.sort((first, second) => second.units - first.units);
   for (const { source, units } of charges) {
     if (units === 0) continue;
-    assignToWindows(count.limits, source, units, batch.moment, batch.pending);
-    addRemoteUnits(count.limits, stateOfCount(corrected, batch.moment.now), batch.pending);
+
+    const byWindow = assignToWindows(count.limits, source, units, moment, buffer);
+    addRemoteUnits(count.limits, stateOfCount(count, moment.now), byWindow);
   }
-  return corrected;
+  return count;
 }
 
 /** Returns the total of one of our registers that a state includes; undefined if the sender never had the register. */

@@ -30,7 +30,7 @@ export class KeyStates {
     // After a reset, a key has only registers.
     const withoutCount = Array.from(keys.byPolicy, ([policy, countedKeys]) => {
       const names = Array.from(countedKeys.values(), ({ name }) => name);
-      return { policy, keys: names.filter((name) => !store.locationOf(policy, name)) };
+      return { policy, keys: names.filter((name) => !store.counts.has(policy, name)) };
     });
     return [...withCount, ...withoutCount];
   }
@@ -77,7 +77,7 @@ export class KeyStates {
     return (counted) => {
       const { policyName: policy, name: key, slot, active } = counted;
       const registers = registersOf(counted).map(describe);
-      const count = store.countOf(policy, key, now, slot);
+      const count = store.counts.get(policy, key, now, slot);
       return { policy, key, count, unpublished: active?.unpublished ?? 0, registers };
     };
   }

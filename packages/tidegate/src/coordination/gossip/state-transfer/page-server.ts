@@ -1,6 +1,6 @@
 // The serving side of a state transfer, in which a peer copies this node's store page by page. At the peer's first
 // request we list our keys. Each later request names an offset in that listing, and gets the present states of the keys
-// from there on. state-transfer.ts is the copying side.
+// from there on. page-client.ts is the copying side.
 
 import type { NodeContext } from "../counts/node-context.ts";
 import type { Replica } from "../replication/replica.ts";

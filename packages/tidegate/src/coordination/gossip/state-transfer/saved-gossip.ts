@@ -2,24 +2,24 @@
 //
 // The file is treated as a peer. Each line is a gossip message with the registers (the nodes' running totals) that the
 // earlier lines lack, and with the exact states of their keys. So the lines up to any point are a consistent copy, with
-// versions from which the real peers can continue. saved-lines.ts has the format, and loads it.
+// versions from which the real peers can continue. saved-lines.ts has the format, and loads it. If the store changes
+// in a way that the registers do not show, a snapshot of all keys begins a new file; save-progress.ts detects that.
 //
 // Request ids and reservations are not part of gossip. `SavedStore` saves them as JSON rows between these lines.
 
-import { messageOf } from "../../../platform/message-of.ts";
 import type { SteadyClock } from "../../../ports/clock.ts";
 import type { SavedLines } from "../../../ports/gossip-context.ts";
 import type { Command } from "../../../ports/store.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
 import { SavedStore } from "../../../stores/rows/saved-store.ts";
-import type { CountedKey } from "../counts/counted-key.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
-import type { Replica, WrittenDelta } from "../replication/replica.ts";
+import type { Replica } from "../replication/replica.ts";
 import { ByteWriter } from "../wire/bytes.ts";
 import { MessageWriter } from "../wire/message-writer.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
-import { type LineMark, loadLines, writeLine } from "./saved-lines.ts";
+import { SaveProgress } from "./save-progress.ts";
+import { type LineMark, loadLines, tryEach, writeLine } from "./saved-lines.ts";
 import type { StateTransfer } from "./state-transfer.ts";
 
 export interface SavedGossipOptions {
@@ -35,7 +35,7 @@ const DELTA_BYTES = 8_192;
 
 const KEYS_PER_SNAPSHOT_LINE = 1_000;
 
-/** A save follows at most this many new writes for each write that was pending at its start, so that it ends. */
+/** A save must end although new writes keep coming. If 100 were pending at its start, it follows 200 later ones. */
 const MAX_LATER_WRITES = 2;
 
 /** The fields of a header that mean nothing in a file. */
@@ -63,26 +63,14 @@ export class SavedGossip implements SavedLines {
   readonly #options: SavedGossipOptions;
   readonly #rows: SavedStore;
   readonly #bytes = new ByteWriter();
+  readonly #progress: SaveProgress;
   #nextSequence = 0;
-
-  /** Each snapshot begins a new file. */
-  #fileNumber = 1;
-  /** The version of each instance in the present file. */
-  readonly #fileVersions = new Map<string, number>();
-
-  // A "miss" is a change to the store that no saved register shows. Only a new snapshot can repair it.
-  /** By instance: the writes up to this version are in some file, or were already found missed. */
-  #checkedVersions = new Map<string, number>();
-  /** `stateTransfer.pagesApplied` at the last check. */
-  #checkedPages = 0;
-  #hasMissedSinceSnapshotBegan = false;
-  /** Whether the lines so far have no miss. After one, it takes the end of a snapshot to make this true again. */
-  #isWhole = true;
 
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
     this.#options = options;
     this.#rows = new SavedStore({ clock: options.clock }, context.store);
+    this.#progress = new SaveProgress(options.replica, options.stateTransfer);
   }
 
   /** Reads saved lines, and empties the list to release their memory. Call it before the first message. */
@@ -96,7 +84,9 @@ export class SavedGossip implements SavedLines {
     replica.enterPhase("loading");
     const messageFault = loadLines(messages, this.#context, replica);
     replica.enterPhase("loaded");
-    const rowFault = this.#loadRows(rows);
+
+    const rowReader = this.#rows.reader();
+    const rowFault = tryEach(rows, (row) => rowReader.read(row));
 
     const fault = messageFault ?? rowFault;
     if (fault !== undefined) {
@@ -109,8 +99,8 @@ export class SavedGossip implements SavedLines {
     for (const node of replica.listed()) {
       // A node that had left may have come back since, and must be waited for.
       node.hasLeft = false;
-      this.#checkedVersions.set(node.instance, node.version);
     }
+    this.#progress.recordLoaded();
   }
 
   /** Call it with each command of this node. */
@@ -123,36 +113,34 @@ export class SavedGossip implements SavedLines {
   }
 
   get needsSnapshot(): boolean {
-    this.#checkForMisses();
+    const isBroken = this.#progress.checkHealth() === "broken";
     // During a state transfer, the next page would outdate the snapshot at once.
-    const canRepair = this.#hasMissedSinceSnapshotBegan && !this.#options.stateTransfer.isRunning;
+    const canRepair = isBroken && !this.#options.stateTransfer.isRunning;
     return canRepair || this.#rows.needsSnapshot;
   }
 
+  /** Yields the lines that bring the present file up to date. */
   *changes(): Generator<string, void> {
     yield* this.#rows.changes();
 
     // A busy key keeps moving to the end of its node's log, and loading can compact only after it has reached that end.
     // So save each log to its end, unless new writes arrive nearly as fast as they are saved.
     let goals = this.#options.replica.listed().map((node): SaveGoal => {
-      const unsaved = node.version - Math.max(this.#fileVersionOf(node), node.lowWatermark);
+      const unsaved = node.version - Math.max(this.#progress.versionOf(node), node.lowWatermark);
       return { node, maxVersion: node.version + MAX_LATER_WRITES * unsaved };
     });
 
     // The store is in use between two lines, so a goal that was reached is dropped before new writes can reopen it.
-    while (goals.some((goal) => this.#isOpen(goal))) {
+    while (goals.some((goal) => this.#isUnreached(goal))) {
       const line = this.#writeRegistersLine("next");
-      goals = goals.filter((goal) => this.#isOpen(goal));
+      goals = goals.filter((goal) => this.#isUnreached(goal));
       yield line;
     }
   }
 
+  /** Yields the lines of a new file: first the registers, and then the states of all keys. */
   *snapshot(): Generator<string, void> {
-    this.#checkForMisses();
-    this.#hasMissedSinceSnapshotBegan = false;
-    this.#fileVersions.clear();
-    this.#fileNumber += 1;
-
+    this.#progress.beginSnapshot();
     yield this.#writeRegistersLine("first");
     yield* this.changes();
 
@@ -164,52 +152,13 @@ export class SavedGossip implements SavedLines {
     }
     yield* this.#rows.snapshot();
 
-    this.#isWhole = !this.#hasMissedSinceSnapshotBegan;
+    this.#progress.endSnapshot();
     yield this.#writeRegistersLine("last");
   }
 
-  /** Returns the reason why the first unreadable row was skipped, if there is one. */
-  #loadRows(rows: readonly string[]): string | undefined {
-    const reader = this.#rows.reader();
-    let fault: string | undefined;
-    for (const row of rows) {
-      try {
-        reader.read(row);
-      } catch (error) {
-        fault ??= messageOf(error);
-      }
-    }
-    return fault;
-  }
-
-  #isOpen({ node, maxVersion }: SaveGoal): boolean {
+  #isUnreached({ node, maxVersion }: SaveGoal): boolean {
     const isGone = node.isForgotten || this.#options.replica.find(node.instance) !== node;
-    return !isGone && this.#fileVersionOf(node) < Math.min(node.version, maxVersion);
-  }
-
-  #fileVersionOf({ instance }: NodeState): number {
-    return this.#fileVersions.get(instance) ?? 0;
-  }
-
-  /** There are two kinds of miss: a page of a state transfer, and a register that was removed before it was saved. */
-  #checkForMisses(): void {
-    const { replica, stateTransfer } = this.#options;
-    let hasMissed = stateTransfer.pagesApplied !== this.#checkedPages;
-    this.#checkedPages = stateTransfer.pagesApplied;
-
-    const checked = new Map<string, number>();
-    for (const node of replica.listed()) {
-      const { instance, lowWatermark, isForgotten } = node;
-      const saved = Math.max(this.#checkedVersions.get(instance) ?? 0, this.#fileVersionOf(node));
-      hasMissed ||= lowWatermark > saved && !isForgotten;
-      checked.set(instance, Math.max(lowWatermark, saved));
-    }
-    this.#checkedVersions = checked;
-
-    if (hasMissed) {
-      this.#hasMissedSinceSnapshotBegan = true;
-      this.#isWhole = false;
-    }
+    return !isGone && this.#progress.versionOf(node) < Math.min(node.version, maxVersion);
   }
 
   /** Returns a line with the next registers that the file lacks, and the states of their keys. */
@@ -217,12 +166,8 @@ export class SavedGossip implements SavedLines {
     const { replica, states } = this.#options;
     const writer = this.#startMessage();
 
-    const { deltas } = replica.writeDeltas(writer, this.#fileVersions);
-    for (const { node, to } of deltas) {
-      this.#fileVersions.set(node.instance, to);
-    }
-
-    const keys = this.#takeUnsavedKeys(deltas);
+    const { deltas } = replica.deltaWriter.write(writer, this.#progress.versions);
+    const keys = this.#progress.recordDeltas(deltas);
     writer.page(this.#createPageHead(), states.readCounted(keys), Number.POSITIVE_INFINITY);
     return this.#endLine(mark, writer);
   }
@@ -236,30 +181,13 @@ export class SavedGossip implements SavedLines {
     return this.#endLine("next", writer);
   }
 
-  /** Returns the keys of some deltas whose present state the file lacks, and marks them as saved. */
-  #takeUnsavedKeys(deltas: readonly WrittenDelta[]): CountedKey[] {
-    const keys: CountedKey[] = [];
-    for (const { node, from, to } of deltas) {
-      node.visitAfter(from, ({ key }, version) => {
-        if (version > to) return false;
-
-        if (!key.isSavedIn(this.#fileNumber)) {
-          key.markSaved(this.#fileNumber);
-          keys.push(key);
-        }
-        return true;
-      });
-    }
-    return keys;
-  }
-
   #startMessage(): MessageWriter {
     const { replica } = this.#options;
     const { steady } = this.#context;
-    this.#checkForMisses();
-    replica.markOwnCurrent(steady());
+    const isWhole = this.#progress.checkHealth() === "whole";
+    replica.own.markCurrent(steady());
 
-    const hasAllCounts = replica.catchUp.hasAllCounts && this.#isWhole;
+    const hasAllCounts = replica.catchUp.hasAllCounts && isWhole;
     const header = { ...BLANK_HEADER, instance: replica.own.instance, hasAllCounts };
     const writer = new MessageWriter(this.#bytes, header, steady(), DELTA_BYTES);
     writer.digest(replica.listed());

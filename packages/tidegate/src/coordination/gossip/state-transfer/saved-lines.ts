@@ -20,6 +20,8 @@ export type LineMark = "first" | "next" | "last";
 
 type SavedMessage = Message & { readonly page: StatePage };
 
+const EVERY_VERSION = Number.POSITIVE_INFINITY;
+
 export function writeLine(sequence: number, mark: LineMark, message: Uint8Array): string {
   return `${sequence} ${mark} ${Buffer.from(message).toString("base64")}`;
 }
@@ -33,34 +35,29 @@ export function loadLines(
   context: NodeContext,
   replica: Replica,
 ): string | undefined {
-  const { keys } = context;
-
   // Older lines may have keys that were reset since, and registers of nodes that are forgotten.
   const snapshot = findLastSnapshot(allLines);
   const lines = allLines.slice(snapshot.from);
 
-  // All registers come first, because a state may include those of later lines.
-  for (const line of lines) {
-    loadRegisters(line, context, replica);
-  }
-  const forgotten = compactForgottenNodes(context, replica);
+  // A state may include the registers of later lines. So there are two passes, and the first loads all registers.
+  loadRegisters(lines, context, replica);
+  const forgotten = closeForgottenNodes(context, replica);
 
   // If the node restarted with less memory, drop the registers so that they do not evict the states.
-  const isFull = keys.room < 1;
+  const isFull = context.keys.roomForKeys < 1;
   if (isFull) {
     for (const node of replica.nodes()) {
-      keys.compact(node, node.version);
+      context.keys.compact(node, node.version);
     }
   }
 
-  const { hasAllCounts, fault } = loadStates(lines, context, replica);
+  const states = loadStates(lines, context, replica);
   for (const node of forgotten) {
     replica.remove(node);
   }
 
-  const isComplete = snapshot.isWhole && hasAllCounts && !isFull && fault === undefined;
-  replica.catchUp.recordCopy({ isComplete });
-  return fault;
+  replica.catchUp.recordCopy({ isComplete: snapshot.isWhole && !isFull && states.isComplete });
+  return states.fault;
 }
 
 /** Returns the index at which the last complete snapshot begins, and whether no line is missing from there on. */
@@ -90,8 +87,13 @@ function findLastSnapshot(lines: readonly string[]): { from: number; isWhole: bo
   return { from, isWhole };
 }
 
-function loadRegisters(line: string, { wall, steady }: NodeContext, replica: Replica): void {
-  try {
+/** The first pass. It skips unreadable lines silently, because the second pass meets them again. */
+function loadRegisters(
+  lines: readonly string[],
+  { wall, steady }: NodeContext,
+  replica: Replica,
+): void {
+  tryEach(lines, (line) => {
     const message = readLine(line, { skipsStates: true });
     // The steady clock starts anew with each process, so only the wall clock can date the line.
     const writtenAt = steady() - Math.max(wall() - message.page.wallUs, 0);
@@ -104,44 +106,57 @@ function loadRegisters(line: string, { wall, steady }: NodeContext, replica: Rep
         node.isForgotten = true;
       }
     }
-  } catch {
-    // loadStates() reads the line again, and reports the error.
-  }
+  });
 }
 
-/** Later states include all units of a forgotten node, without naming its registers. So those must not count again. */
-function compactForgottenNodes({ keys }: NodeContext, replica: Replica): NodeState[] {
+/**
+ * Later states include all units of a forgotten node, without naming its registers. So we remove those, and treat every
+ * write of the node as received: no state is then corrected for it. The caller removes the nodes after the states.
+ */
+function closeForgottenNodes({ keys }: NodeContext, replica: Replica): NodeState[] {
   const forgotten = replica.listed().filter(({ isForgotten }) => isForgotten);
   for (const node of forgotten) {
-    node.version = Number.POSITIVE_INFINITY;
-    keys.compact(node, node.version);
+    node.raiseVersion(EVERY_VERSION);
+    keys.compact(node, EVERY_VERSION);
   }
   return forgotten;
 }
 
+/** The second pass. The states are complete if the writer had all counts at its last line, and none can be wrong. */
 function loadStates(
   lines: readonly string[],
   context: NodeContext,
   replica: Replica,
-): { hasAllCounts: boolean; fault: string | undefined } {
+): { isComplete: boolean; fault: string | undefined } {
   let writerHadAllCounts = false;
   let mayLackReset = false;
-  let fault: string | undefined;
 
+  const fault = tryEach(lines, (line) => {
+    const message = readLine(line, { skipsStates: false });
+    const { header, digest, page } = message;
+    const sender = { digest, versions: versionsOf(digest) };
+    applyStates(context, page.states, { replica, sender, replaces: true, clockOffsetUs: 0 });
+
+    writerHadAllCounts = header.hasAllCounts;
+    mayLackReset ||= mayIncludeLostReset(message, replica);
+  });
+  return { isComplete: writerHadAllCounts && !mayLackReset && fault === undefined, fault };
+}
+
+/** Passes each line to `load`, and goes on if that throws. Returns the message of the first error, if there is one. */
+export function tryEach(
+  lines: readonly string[],
+  load: (line: string) => void,
+): string | undefined {
+  let fault: string | undefined;
   for (const line of lines) {
     try {
-      const message = readLine(line, { skipsStates: false });
-      const { header, digest, page } = message;
-      const sender = { digest, versions: versionsOf(digest) };
-      applyStates(context, page.states, { replica, sender, replaces: true, clockOffsetUs: 0 });
-
-      writerHadAllCounts = header.hasAllCounts;
-      mayLackReset ||= mayIncludeLostReset(message, replica);
+      load(line);
     } catch (error) {
       fault ??= messageOf(error);
     }
   }
-  return { hasAllCounts: writerHadAllCounts && !mayLackReset, fault };
+  return fault;
 }
 
 /** A state may include a reset whose write a crash has cut off the file, and that no peer has received. */

@@ -1,22 +1,24 @@
-// Copies the store of a peer, page by page. Usually nodes exchange only recent writes, and old ones are compacted. So a
-// node has a gap in its counts if it is new, was started from old files, was cut off and no member, or got a policy
-// later than its peers. A state transfer closes that gap. page-server.ts is the serving side.
+// Closes the gaps in this node's counts by state transfers: copies of a peer's whole store. Usually nodes exchange only
+// recent writes, and old ones are compacted. So a node has a gap if it is new, was started from old files, was cut off
+// and no member, or got a policy later than its peers. This file chooses the sources; page-client.ts copies from one.
 //
-// If the peer has all counts, its states replace ours, exactly. If all peers lack some, because both sides of a
-// partition had to compact, we merge them one after another: each key gets the highest of its counts.
+// There are two ways to close a gap:
 //
-// Requests for pages ride on the usual gossip requests, and the pages on their answers ("acks").
+// - One exact transfer, from a peer that has all counts. Its states replace ours.
+// - A merge of all peers, one after another, if they all lack counts, as after both sides of a partition had to
+//   compact. Each key gets the highest of its counts.
+//
+// Gaps are counted, in `catchUp.gapCount`. Either way closes only the gaps that were found before it began.
 
 import type { Warning } from "../../../ports/telemetry.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { Peers } from "../membership/peers.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
-import { FIRST_PAGE, NO_NEXT_PAGE } from "../wire/layout.ts";
+import { NO_NEXT_PAGE } from "../wire/layout.ts";
 import type { Header, PageCursor } from "../wire/message.ts";
-import type { KeyState, StatePage } from "../wire/state-page.ts";
-import { applyStates } from "./apply-states.ts";
-import type { KeyStates, Listing } from "./key-states.ts";
-import { TIMEOUT_HORIZONS } from "./page-server.ts";
+import type { Differences } from "./apply-states.ts";
+import type { KeyStates } from "./key-states.ts";
+import { MAX_BUSY_US, PageClient } from "./page-client.ts";
 
 export interface StateTransferOptions {
   readonly replica: Replica;
@@ -24,12 +26,6 @@ export interface StateTransferOptions {
   readonly states: KeyStates;
   readonly warn: (warning: Warning) => void;
 }
-
-/** A slow peer gets this many round trips for a page. Otherwise each page would arrive after the timeout. */
-const TIMEOUT_ROUND_TRIPS = 4;
-
-/** How long we wait for a peer that is busy, since many nodes may be copying from it. */
-const MAX_BUSY_US = 30_000_000;
 
 const COUNTS_MERGED: Warning = {
   code: "TIDEGATE_COUNTS_MERGED",
@@ -39,40 +35,62 @@ const COUNTS_MERGED: Warning = {
     "exceed its limit. Raise maxBytes (maxMemory in the service), and keep unreachable nodes in the list of members.",
 };
 
-/** A transfer from one peer that is in progress. Times are by the steady clock. */
-interface Transfer {
-  /** The peer's last message before it listed its keys. */
-  readonly start: ReceivedMessage;
-  /** The replica's `gapCount` at the start. A later gap needs another transfer. */
-  readonly gapCount: number;
-  /** Our keys that the peer has not sent yet, by policy. Any that remain at the end were unused on the peer. */
-  readonly unsent: Map<string, Set<string>>;
-  /** The next page. */
-  cursor: PageCursor;
-  /** Whether the peer had all counts at every page so far, so that its states replace ours. */
-  replaces: boolean;
-  /** When to request the next page, or to repeat that request. */
-  askAt: number;
-  /** When the transfer is abandoned, unless the peer answers before. */
-  deadline: number;
+/** The progress of a merge of all peers. */
+class Merge {
+  /** The addresses of the peers that were merged while the number of gaps was `#gapCount`. */
+  readonly #mergedPeers = new Set<string>();
+  #gapCount = 0;
+  #hasHigher = false;
+  #hasLower = false;
+
+  /** Whether both sides had units that the other lacked. If only one did, the other was merely behind. */
+  get hasLostUnits(): boolean {
+    return this.#hasHigher && this.#hasLower;
+  }
+
+  includes(address: string): boolean {
+    return this.#mergedPeers.has(address);
+  }
+
+  /** Whether at least one peer was merged, and no gap was found since. */
+  isCurrent(gapCount: number): boolean {
+    return this.#mergedPeers.size > 0 && this.#gapCount === gapCount;
+  }
+
+  /** After a new gap, all peers must be merged again. */
+  restartIfOutdated(gapCount: number): void {
+    if (this.#gapCount === gapCount) return;
+    this.#mergedPeers.clear();
+    this.#gapCount = gapCount;
+  }
+
+  recordPage({ hasHigher, hasLower }: Differences): void {
+    this.#hasHigher ||= hasHigher;
+    this.#hasLower ||= hasLower;
+  }
+
+  recordTransfer({ source, gapCount }: PageClient): void {
+    if (gapCount === this.#gapCount) this.#mergedPeers.add(source.address);
+  }
+
+  clear(): void {
+    this.#mergedPeers.clear();
+    this.#hasHigher = false;
+    this.#hasLower = false;
+  }
 }
 
 export class StateTransfer {
   readonly #context: NodeContext;
   readonly #options: StateTransferOptions;
-  #transfer: Transfer | undefined;
+  readonly #merge = new Merge();
+  /** At most one transfer runs at a time. */
+  #transfer: PageClient | undefined;
   #lastListingId = 0;
   #pagesApplied = 0;
   #hasCompleted = false;
   /** When a peer first answered while this node had a gap. */
   #lacksSince = Number.POSITIVE_INFINITY;
-
-  /** The addresses of the peers that lacked counts too, and were merged while `gapCount` had the value below. */
-  readonly #mergedPeers = new Set<string>();
-  #mergedAtGapCount = 0;
-  /** Whether a merge has found a higher count than ours, and whether one has found a lower count. */
-  #hasMergedHigher = false;
-  #hasMergedLower = false;
 
   constructor(context: NodeContext, options: StateTransferOptions) {
     this.#context = context;
@@ -94,7 +112,7 @@ export class StateTransfer {
 
   /** Whether the states of a peer that lacks counts too have been merged. */
   hasMerged(address: string): boolean {
-    return this.#mergedPeers.has(address);
+    return this.#merge.includes(address);
   }
 
   /** Call it in each round of gossip. Returns the addresses of possible sources. Send a request to one of them. */
@@ -102,41 +120,36 @@ export class StateTransfer {
     const { replica, peers } = this.#options;
     const { catchUp } = replica;
 
-    if (this.#transfer !== undefined && this.#transfer.deadline < now) {
+    if (this.#transfer?.hasTimedOut(now)) {
       this.#transfer = undefined;
     }
     if (this.#transfer !== undefined) {
       // This keeps the peers from compacting the writes of keys that are newer than the listing.
       catchUp.recordTruncation(now);
-      return now >= this.#transfer.askAt ? [this.#transfer.start.header.address] : [];
+      return this.#transfer.isPageDue(now) ? [this.#transfer.source.address] : [];
     }
 
     catchUp.recheckUnknownPolicies((policy) => this.#context.basePolicyOf(policy) !== undefined);
     if (!catchUp.lacksCounts) return [];
 
     const unmerged = peers.addresses().filter((address) => !this.hasMerged(address));
-    const hasMergedAll = unmerged.length === 0 && this.#mergedPeers.size > 0;
-    if (hasMergedAll && this.#mergedAtGapCount === catchUp.gapCount) {
-      this.#finishMerging();
+    if (unmerged.length === 0 && this.#merge.isCurrent(catchUp.gapCount)) {
+      if (this.#merge.hasLostUnits) this.#options.warn(COUNTS_MERGED);
+      this.#closeGaps();
     }
     return unmerged;
   }
 
   isPageDue(address: string, now: number): boolean {
-    const transfer = this.#transfer;
-    return transfer?.start.header.address === address && now >= transfer.askAt;
+    return this.#transfer?.source.address === address && this.#transfer.isPageDue(now);
   }
 
-  /** Returns the page to request in a message to an address, if one is due. It is due again after one horizon. */
+  /** Returns the page to request in a message to an address, if one is due. */
   takePageRequest(address: string, now: number): PageCursor | undefined {
-    const transfer = this.#transfer;
-    if (transfer === undefined || !this.isPageDue(address, now)) return undefined;
-
-    transfer.askAt = now + this.#context.horizonUs;
-    return transfer.cursor;
+    return this.isPageDue(address, now) ? this.#transfer?.requestPage(now) : undefined;
   }
 
-  /** Handles an ack from any peer. Returns whether to ask that peer again at once, for a page. */
+  /** Handles the answer of any peer to a gossip request. Returns whether to ask that peer again at once, for a page. */
   receive(ack: ReceivedMessage, now: number): boolean {
     const { header } = ack;
     const { catchUp } = this.#options.replica;
@@ -149,15 +162,11 @@ export class StateTransfer {
     }
 
     const transfer = this.#transfer;
-    if (transfer?.start.header.instance === header.instance) {
+    if (transfer?.source.instance === header.instance) {
       return this.#continue(transfer, ack, now);
     }
 
-    if (this.#mergedAtGapCount !== catchUp.gapCount) {
-      // There is a new gap, so the peers must be merged again.
-      this.#mergedPeers.clear();
-      this.#mergedAtGapCount = catchUp.gapCount;
-    }
+    this.#merge.restartIfOutdated(catchUp.gapCount);
     if (!this.#isBestSource(ack, now)) return false;
 
     this.#start(ack, now);
@@ -179,12 +188,12 @@ export class StateTransfer {
   }
 
   /** We abandon a running transfer if its source is gone, or to get exact counts in place of merged ones. */
-  #isBetterThan(running: Transfer, candidate: Header): boolean {
+  #isBetterThan(running: PageClient, candidate: Header): boolean {
     const isUnreachable = ({ instance }: Header) => {
       return this.#options.replica.find(instance)?.liveness.isUnreachable === true;
     };
-    if (isUnreachable(running.start.header) && !isUnreachable(candidate)) return true;
-    return candidate.hasAllCounts && !running.replaces;
+    if (isUnreachable(running.source) && !isUnreachable(candidate)) return true;
+    return candidate.hasAllCounts && !running.isExact;
   }
 
   /**
@@ -202,114 +211,43 @@ export class StateTransfer {
   #start(ack: ReceivedMessage, now: number): void {
     const { replica, states } = this.#options;
     this.#lastListingId += 1;
-    this.#transfer = {
-      start: ack,
-      gapCount: replica.catchUp.gapCount,
-      unsent: groupByPolicy(states.listSharedWith(ack.header.region)),
-      cursor: { listing: this.#lastListingId, from: FIRST_PAGE },
-      replaces: ack.header.hasAllCounts,
-      askAt: now,
-      deadline: now + this.#timeoutUs(ack),
-    };
+    const ourKeys = states.listSharedWith(ack.header.region);
+    const options = { replica, firstAck: ack, listingId: this.#lastListingId, ourKeys };
+    this.#transfer = new PageClient(this.#context, options, now);
   }
 
-  /** Handles an ack from the source of the running transfer. Returns whether it had a page that is not the last. */
-  #continue(transfer: Transfer, ack: ReceivedMessage, now: number): boolean {
-    const { page } = ack;
-    const { cursor } = transfer;
-    const hasWantedPage = page?.listing === cursor.listing && page.from === cursor.from;
+  /** Handles an answer from the source of the running transfer. Returns whether it had a page that is not the last. */
+  #continue(transfer: PageClient, ack: ReceivedMessage, now: number): boolean {
+    const page = transfer.receive(ack, now);
+    if (page === undefined || !this.#coversOurWrites(ack.versions)) return false;
 
-    // An incomplete answer has no page, but shows that the peer is still sending the writes that must come first.
-    if (hasWantedPage || !ack.isComplete) {
-      transfer.deadline = now + this.#timeoutUs(ack);
-      transfer.askAt = now;
-    }
-    if (!hasWantedPage || !this.#coversOurWrites(ack.versions)) return false;
-
-    this.#applyPage(transfer, ack, page, now);
+    const differences = transfer.applyPage(page, ack, now);
+    this.#merge.recordPage(differences);
+    this.#pagesApplied += 1;
     if (page.next !== NO_NEXT_PAGE) return true;
 
-    this.#finish(transfer);
+    this.#transfer = undefined;
+    if (transfer.isExact) {
+      this.#finishExactTransfer(transfer);
+    } else {
+      this.#merge.recordTransfer(transfer);
+    }
     return false;
   }
 
-  #timeoutUs({ roundTripUs }: ReceivedMessage): number {
-    const forSlowPeerUs = Math.min(TIMEOUT_ROUND_TRIPS * roundTripUs, MAX_BUSY_US);
-    return Math.max(TIMEOUT_HORIZONS * this.#context.horizonUs, forSlowPeerUs);
-  }
-
-  #applyPage(transfer: Transfer, ack: ReceivedMessage, page: StatePage, now: number): void {
-    const { replica } = this.#options;
-    transfer.replaces &&= ack.header.hasAllCounts;
-
-    const { hasHigher, hasLower } = applyStates(this.#context, page.states, {
-      replica,
-      sender: ack,
-      replaces: transfer.replaces,
-      clockOffsetUs: Math.round(this.#context.wall() - page.wallUs),
-    });
-    this.#hasMergedHigher ||= hasHigher;
-    this.#hasMergedLower ||= hasLower;
-    this.#pagesApplied += 1;
-    replica.adoptForgotten(page, now);
-    replica.catchUp.recordProgress(now);
-
-    for (const { policy, key } of page.states) {
-      transfer.unsent.get(policy)?.delete(key);
-    }
-    transfer.cursor = { listing: page.listing, from: page.next };
-  }
-
-  #finish({ start, gapCount, unsent, replaces }: Transfer): void {
-    const { replica } = this.#options;
-    this.#transfer = undefined;
-
-    if (!replaces) {
-      if (gapCount === this.#mergedAtGapCount) this.#mergedPeers.add(start.header.address);
-      return;
-    }
-
-    // The peer did not list these keys, so they were unused there when the transfer began.
-    for (const [policy, keys] of unsent) {
-      const states = Array.from(keys, (key) => unusedState(policy, key));
-      applyStates(this.#context, states, { replica, sender: start, replaces, clockOffsetUs: 0 });
-    }
-
+  #finishExactTransfer(transfer: PageClient): void {
+    transfer.clearUnsentKeys();
     this.#hasCompleted = true;
-    if (gapCount === replica.catchUp.gapCount) {
+
+    const hasNewGap = transfer.gapCount !== this.#options.replica.catchUp.gapCount;
+    if (!hasNewGap) {
       this.#closeGaps();
     }
-  }
-
-  #finishMerging(): void {
-    // Differences in only one direction are explained by one side being behind.
-    if (this.#hasMergedHigher && this.#hasMergedLower) {
-      this.#options.warn(COUNTS_MERGED);
-    }
-    this.#closeGaps();
   }
 
   #closeGaps(): void {
     this.#options.replica.catchUp.recordCopy({ isComplete: true });
     this.#lacksSince = Number.POSITIVE_INFINITY;
-    this.#mergedPeers.clear();
-    this.#hasMergedHigher = false;
-    this.#hasMergedLower = false;
+    this.#merge.clear();
   }
-}
-
-function groupByPolicy(listing: Listing): Map<string, Set<string>> {
-  const keysByPolicy = new Map<string, Set<string>>();
-  for (const { policy, keys } of listing) {
-    const keysOfPolicy = keysByPolicy.get(policy) ?? new Set();
-    keysByPolicy.set(policy, keysOfPolicy);
-    for (const key of keys) {
-      keysOfPolicy.add(key);
-    }
-  }
-  return keysByPolicy;
-}
-
-function unusedState(policy: string, key: string): KeyState {
-  return { policy, key, count: undefined, unpublished: 0, registers: [] };
 }

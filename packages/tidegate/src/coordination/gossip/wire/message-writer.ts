@@ -74,6 +74,7 @@ export class MessageWriter {
     for (const { instance, version, lowWatermark, asOf, knownAsOf } of nodes) {
       writer.encoded(instance, "hex");
       writer.number(version);
+      // The watermark is usually close to the version, so its distance is shorter to write.
       writer.number(version - lowWatermark);
       writer.number(this.#ageMs(asOf));
       writer.number(this.#ageMs(knownAsOf));
@@ -116,10 +117,12 @@ export class MessageWriter {
     writer.number(END_OF_REGISTERS);
 
     const isComplete = to === node.version;
+    // If the delta stops short, the receiver lacks the last writes of some registers until it has this many more.
+    const versionsUntilConsistent = Math.max(node.consistentFrom, node.version) - to;
     writer.number(to);
     writer.boolean(isComplete);
     writer.number(this.#ageMs(node.asOf));
-    writer.number(Math.max(node.consistentFrom, node.version) - to);
+    writer.number(versionsUntilConsistent);
     writer.emptyExtension();
     return to;
   }
@@ -172,9 +175,10 @@ export class MessageWriter {
   }
 
   /**
-   * Whether the peer may lack a write. Its version does not tell, because a truncated message skips the writes that
-   * later ones have replaced. Its low watermark does: had that passed a missing write, the peer would have compacted
-   * the register, and would ignore it.
+   * Whether the peer may lack the write that carried a reset. Its version does not tell. Say a register was reset at
+   * version 10 and written again at 90. The log keeps only the 90, so a message that ends at 50 takes the peer past 10
+   * without the reset. So we repeat a reset until the peer's low watermark has passed it. The peer then has the reset,
+   * or has compacted the register and would ignore it.
    */
   #mayPeerLack({ instance }: Writer, version: number): boolean {
     const entry = this.#peerDigest.find((entry) => entry.instance === instance);

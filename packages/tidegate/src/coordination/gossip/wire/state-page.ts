@@ -16,15 +16,20 @@ import { isInRange } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
 import { MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
-import type { KeyCount } from "../counts/counting-store.ts";
 import type { Total } from "../counts/cut.ts";
+import type { KeyCount } from "../counts/key-counts.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
 import { COUNT_FORMS, MAX_POLICY, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
 
 /** A page of this many states takes about 5 ms to write or to apply. */
 const MAX_STATES = 2_000;
 
-const MAX_LIMITS_TEXT = 400 * MAX_LIMITS;
+/** The longest string that describes one limit, and all limits of a key. */
+const MAX_LIMIT_TEXT = 400;
+const MAX_LIMITS_TEXT = MAX_LIMIT_TEXT * MAX_LIMITS;
+
+/** A bucket's arithmetic multiplies its capacity by its refill. Up to this product, doubles keep it exact. */
+const MAX_EXACT_PRODUCT = 2 ** 52;
 
 /** Bounds for the counts that a key keeps of limits that are not in force. */
 const MAX_INACTIVE = 2 * MAX_LIMITS;
@@ -270,7 +275,7 @@ function isSupported(limit: CompiledLimit): boolean {
   if (!DEFINITIONS[limit.algorithm].additive || !isWholeFrom(0, limit.limit)) return false;
   if (!isBucket(limit)) return isWholeFrom(1, limit.windowUs) && !startsOnRequest(limit);
 
-  const isExact = limit.limit * limit.units <= 2 ** 52 && limit.windowUs <= MAX_FILL_US;
+  const isExact = limit.limit * limit.units <= MAX_EXACT_PRODUCT && limit.windowUs <= MAX_FILL_US;
   return isExact && isWholeFrom(1, limit.units) && isWholeFrom(1, limit.periodUs);
 }
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { createAvailability } from "../../../../src/coordination/gossip/counts/availability.ts";
-import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
+import { CountingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { createPolicy } from "../../../../src/policy/policy.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
@@ -12,7 +12,7 @@ import { roomFor } from "../../../support/room-for.ts";
 
 test("a key is found in its last slot and after it has moved", () => {
   const clock = createManualClock();
-  const store = countingStore({ clock, maxBytes: roomFor(2), random: createSeededRandom(1) });
+  const store = new CountingStore({ clock, maxBytes: roomFor(2), random: createSeededRandom(1) });
   const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
   const one = { name: "one", slot: 0 };
   const units = { present: new Float64Array([40]), before: new Float64Array(1), writers: 1 };
@@ -38,7 +38,7 @@ test("a key is found in its last slot and after it has moved", () => {
 
 test("a key that changes to other limits keeps its count", () => {
   const clock = createManualClock();
-  const store = countingStore({ clock, random: createSeededRandom(1) });
+  const store = new CountingStore({ clock, random: createSeededRandom(1) });
   const [fast, slow] = ["100/s", "1/s"].map((refill) => {
     return createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill })] });
   });

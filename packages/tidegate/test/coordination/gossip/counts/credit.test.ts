@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
-import { countingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
+import { CountingStore } from "../../../../src/coordination/gossip/counts/counting-store.ts";
 import { Credit } from "../../../../src/coordination/gossip/counts/credit.ts";
 import {
   calendarWindow,
@@ -111,7 +111,7 @@ test("the table counts in maxBytes from its first use, and takes a sixteenth at 
     [2 ** 27, 2 ** 22],
     [2 ** 20, 2 ** 16],
   ] as const) {
-    const store = countingStore({ maxBytes });
+    const store = new CountingStore({ maxBytes });
     const cluster = { hasJoined: true, nodes: 5 };
     const credit = new Credit(
       { store, cluster, keys: new CountedKeys(), steady: () => 0 } as never,

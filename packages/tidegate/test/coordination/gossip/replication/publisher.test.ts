@@ -45,10 +45,10 @@ test("a key is sent only if its sum has changed", () => {
   assert.equal(own.version, 1);
   allow(5);
   round();
-  assert.deepEqual([own.version, key.own!.units, key.own!.levelOf(0)], [2, 5, 0]);
+  assert.deepEqual([own.version, key.lastRegister!.units, key.lastRegister!.levelOf(0)], [2, 5, 0]);
   allow(-2);
   round();
-  assert.deepEqual([own.version, key.own!.units], [3, 3]);
+  assert.deepEqual([own.version, key.lastRegister!.units], [3, 3]);
 });
 
 test("demand is the mean of half a second, and decays without an update", () => {
@@ -57,16 +57,16 @@ test("demand is the mean of half a second, and decays without an update", () => 
     allow(10);
     round();
   }
-  const demand = decodeDemand(key.own!.demand);
+  const demand = decodeDemand(key.lastRegister!.demand);
   assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
   assert.ok(!key.demand.isIdle);
   const { version } = own;
   for (let time = 0; time < 5; time += 1) round();
   assert.ok(own.version - version <= 4);
-  assert.ok(decodeDemand(key.own!.demand, 1) < 60, "demand decays without an update");
+  assert.ok(decodeDemand(key.lastRegister!.demand, 1) < 60, "demand decays without an update");
   for (let time = 0; time < 8; time += 1) round();
   assert.deepEqual(
-    [key.demand.unitsPerSecond, decodeDemand(key.own!.demand, 2.6), key.demand.isIdle],
+    [key.demand.unitsPerSecond, decodeDemand(key.lastRegister!.demand, 2.6), key.demand.isIdle],
     [0, 0, true],
   );
   const last = own.version;
@@ -80,8 +80,8 @@ test("a demand above the largest that can be sent counts as that, so that busy n
     allow(1e12);
     round();
   }
-  assert.equal(key.demand.unitsPerSecond, decodeDemand(key.own!.demand));
-  assert.deepEqual([key.own!.units, own.version], [9e12, 10]);
+  assert.equal(key.demand.unitsPerSecond, decodeDemand(key.lastRegister!.demand));
+  assert.deepEqual([key.lastRegister!.units, own.version], [9e12, 10]);
 });
 
 test("if more keys changed than fit in a round, the hottest go first, and all are sent eventually", () => {
@@ -92,33 +92,37 @@ test("if more keys changed than fit in a round, the hottest go first, and all ar
   for (const [index, key] of keys.entries()) allow(index < 10 ? 64 : 2, key);
   round();
   assert.equal(publisher.waiting, 21);
-  assert.ok(keys.slice(0, 10).every((key) => key.own !== undefined));
-  assert.equal(cold.own, undefined);
+  assert.ok(keys.slice(0, 10).every((key) => key.lastRegister !== undefined));
+  assert.equal(cold.lastRegister, undefined);
   let rounds = 0;
-  for (; cold.own === undefined && rounds < 200; rounds += 1) {
+  for (; cold.lastRegister === undefined && rounds < 200; rounds += 1) {
     for (const key of keys) allow(16, key);
     round();
   }
   assert.ok(rounds > 0 && rounds < 60, `${rounds} rounds`);
   publisher.publishAll(own.asOf + 1);
   assert.equal(publisher.waiting, 0);
-  for (const key of keys) assert.equal(key.own!.units, key.units);
+  for (const key of keys) assert.equal(key.lastRegister!.units, key.units);
 });
 
 test("windows roll: units belong to the current window or to the one before", () => {
   const { key, allow, round, steady, clock } = createPublisher([minute]);
   allow(7);
   round();
-  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: ALL, before: 0 }]);
+  assert.deepEqual(key.lastRegister!.windows, [
+    { startedAt: steady() - 100_000, present: ALL, before: 0 },
+  ]);
   clock.advanceMs(59_900);
   allow(4);
   round();
-  assert.deepEqual(key.own!.windows, [{ startedAt: steady() - 100_000, present: 4, before: 7 }]);
+  assert.deepEqual(key.lastRegister!.windows, [
+    { startedAt: steady() - 100_000, present: 4, before: 7 },
+  ]);
   clock.advanceMs(120_000);
   allow(1);
   round();
   assert.deepEqual(
-    key.own!.windows.map(({ present, before }) => [present, before]),
+    key.lastRegister!.windows.map(({ present, before }) => [present, before]),
     [[1, 0]],
     "two windows later nothing is of the one before",
   );
@@ -138,13 +142,16 @@ test("after a change of the number of limits, unsent units are sent", () => {
   const { own, key, allow, round } = createPublisher([minute]);
   allow(7);
   round();
-  const before = key.own!;
+  const before = key.lastRegister!;
   key.counted.policy = createPolicy("api", { limits: [minute, bucket] });
   allow(2);
   round();
-  assert.notEqual(key.own, before);
-  assert.deepEqual([key.own!.units, key.own!.limitCount], [2, 2]);
-  assert.deepEqual([own.log.size, before.demand, key.own!.windows[0]!.present], [2, 0, ALL]);
+  assert.notEqual(key.lastRegister, before);
+  assert.deepEqual([key.lastRegister!.units, key.lastRegister!.limitCount], [2, 2]);
+  assert.deepEqual(
+    [own.log.size, before.demand, key.lastRegister!.windows[0]!.present],
+    [2, 0, ALL],
+  );
 });
 
 test("a register is continued until it is closed or has expired, and the next one has the later units", () => {
@@ -154,7 +161,7 @@ test("a register is continued until it is closed or has expired, and the next on
   const publish = (units: number, afterMs = 100) => {
     allow(units);
     round(afterMs);
-    return [key.own!.id, key.own!.units];
+    return [key.lastRegister!.id, key.lastRegister!.units];
   };
   assert.deepEqual(publish(3), [2, 3]);
   assert.deepEqual(publish(1, 100_000), [2, 4]);
@@ -173,9 +180,9 @@ test("a key that becomes active again continues the windows of its register", ()
   const again = keyOf("k");
   allow(1, again);
   round();
-  assert.equal(again.own, key.own);
+  assert.equal(again.lastRegister, key.lastRegister);
   assert.deepEqual(
-    again.own!.windows.map(({ present, before }) => [present, before]),
+    again.lastRegister!.windows.map(({ present, before }) => [present, before]),
     [[5, 7]],
   );
 });
@@ -185,11 +192,11 @@ test("a sum that exceeds the maximum starts again", () => {
   allow(5);
   key.units = MAX_SENT_UNITS / 2 - 3;
   round();
-  const before = key.own!;
+  const before = key.lastRegister!;
   allow(10);
   round();
-  assert.notEqual(key.own, before);
-  assert.equal(key.own!.units, 10);
+  assert.notEqual(key.lastRegister, before);
+  assert.equal(key.lastRegister!.units, 10);
 });
 
 test("a key that no longer uses gossip is not sent", () => {

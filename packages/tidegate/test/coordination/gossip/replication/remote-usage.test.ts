@@ -19,10 +19,7 @@ function createUsage(...args: Parameters<typeof createRig>) {
   const rig = createRig(...args);
   const usage = new RemoteUsage(rig.context);
   const add: RemoteUsage["add"] = (register, previous) => {
-    usage.startMessage();
-    const isKnown = usage.add(register, previous);
-    usage.endMessage();
-    return isKnown;
+    return usage.countMessage(() => usage.add(register, previous));
   };
   return { ...rig, usage, add };
 }

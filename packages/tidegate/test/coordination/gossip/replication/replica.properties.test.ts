@@ -60,7 +60,7 @@ class Node {
   writeDeltas(versions: ReadonlyMap<string, number>, maxBytes: number): Uint8Array {
     const writer = new MessageWriter(new ByteWriter(), headerOf({ kind: "push" }), 0, maxBytes);
     writer.digest([...this.replica.nodes()]);
-    this.replica.writeDeltas(writer, versions);
+    this.replica.deltaWriter.write(writer, versions);
     return writer.bytes.slice();
   }
 

@@ -279,7 +279,7 @@ test("small messages receive turns between the nodes, so that all are sent event
     const versions = new Map(
       [...other.nodes()].map(({ instance, version }) => [instance, version]),
     );
-    isComplete = replica.writeDeltas(writer, versions).isComplete;
+    isComplete = replica.deltaWriter.write(writer, versions).isComplete;
     assert.ok(writer.bytes.length < 2_048);
     const read = readMessage(writer.bytes.slice());
     assert.equal(read.isTruncated, !isComplete);

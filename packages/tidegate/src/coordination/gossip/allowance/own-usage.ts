@@ -1,0 +1,104 @@
+// Counts the requests and the units of this node, so that they can be published to its peers. Each key that gets
+// requests here has a record for that, an `ActiveKey`.
+//
+// Units reach the record in two ways. The store's fast path for a single check reports nothing, so the caller adds its
+// cost afterwards. All other commands, such as takes, settlements and refunds, report to the store's `onCharge` hook.
+
+import { consumed } from "../../../algorithms/dispatch.ts";
+import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { Outcome, Part, TakeCommand } from "../../../ports/store.ts";
+import type { InternalTelemetry } from "../../../ports/telemetry.ts";
+import type { ActiveKey } from "../counts/counted-key.ts";
+import type { NodeContext } from "../counts/node-context.ts";
+import { clampWindows, startWindows } from "../replication/own-windows.ts";
+import type { KeyPolicies } from "./key-policies.ts";
+import { evictKeys } from "./key-scans.ts";
+
+export class OwnUsage {
+  readonly #context: NodeContext;
+  readonly #policies: KeyPolicies;
+  readonly #telemetry: InternalTelemetry | undefined;
+  /** The parts that the hook ignores while `runTake()` runs. */
+  #unreported: readonly Part[] = [];
+
+  constructor(
+    context: NodeContext,
+    policies: KeyPolicies,
+    telemetry: InternalTelemetry | undefined,
+  ) {
+    this.#context = context;
+    this.#policies = policies;
+    this.#telemetry = telemetry;
+    context.store.commands.steps.observeCharges({
+      onCharge: (policy, key, units) => this.#onCharge(policy, key, units),
+      usedOf: usedOfLongestLimit,
+    });
+  }
+
+  /** Returns the record of a key, under the given limits. A new record may evict those of other keys. */
+  activate(policy: Policy, name: string): ActiveKey {
+    const { keys, store } = this.#context;
+    let key = keys.find(policy.name, name)?.active;
+    if (key === undefined) {
+      evictKeys(this.#context, this.#telemetry);
+      key = keys.activate(policy.name, name);
+      // The record counts against the store's memory too.
+      store.keys.trim(policy, [], store.now());
+    }
+
+    if (key.counted.policy !== policy) {
+      this.#policies.apply(key.counted, policy);
+    }
+    return key;
+  }
+
+  /** Lets the store decide a check, and counts its cost if it is allowed. */
+  runCheck(part: Part, key: ActiveKey): Decision {
+    const unitsBefore = key.units;
+    const decision = this.#context.store.check(part);
+    if (decision.allowed && !decision.shadow) {
+      // With thresholds, or if it converts the key to other limits, the store leaves its fast path and calls the hook.
+      const countedByHook = key.units - unitsBefore;
+      key.spend(part.cost - countedByHook);
+    }
+    return decision;
+  }
+
+  /** Lets the store decide a take, and counts the units of all its parts except the `unreported` ones. */
+  runTake(command: TakeCommand, unreported: readonly Part[]): Outcome {
+    this.#unreported = unreported;
+    const outcome = this.#context.store.run(command);
+    this.#unreported = [];
+    return outcome;
+  }
+
+  /** @param units below 0 for a refund. */
+  #onCharge(policy: Policy, name: string, units: number): void {
+    if (this.#unreported.some((part) => part.policy === policy && part.key === name)) return;
+    const context = this.#context;
+
+    // Not this.activate(), which may evict keys: the store is in the middle of a command.
+    const key = context.keys.activate(policy.name, name);
+    key.demand.markBusy();
+    // A settlement has the limits of its reservation. Publish the present ones.
+    startWindows(context, key, this.#policies.update(key.counted) ?? policy);
+    key.spend(units);
+
+    if (units < 0) {
+      // Refunded units are no demand. If only a fraction of the requests passed, the rest would have returned as much.
+      key.demand.add(units / key.fraction);
+    }
+    clampWindows(key);
+  }
+}
+
+/**
+ * The store measures a refund by the fall of this number. Peers get a single count for all limits, so we use the one
+ * with the longest window, where an error would last longest.
+ */
+function usedOfLongestLimit({ limits }: Policy, state: State): number {
+  const longest = limits.reduce((max, limit) => (limit.windowUs > max.windowUs ? limit : max));
+  return consumed(longest, stateOfLimit(limits, state, limits.indexOf(longest)));
+}

@@ -1,0 +1,125 @@
+// Reads and replaces the whole state of a key in the memory store, so that it can be copied to another node or to a
+// file. A copy carries its own limits, so this works by a policy's name alone, even if this node lacks that policy.
+
+import { carryOver } from "../../../algorithms/changed-limits.ts";
+import { sameRules } from "../../../algorithms/compare-limits.ts";
+import { longestReset, peek } from "../../../algorithms/decide.ts";
+import { type CompiledLimit, consumed } from "../../../algorithms/dispatch.ts";
+import { type KeyMetadata, metadataOf } from "../../../algorithms/state/metadata.ts";
+import { mapLimits, type State, stateOfLimit } from "../../../algorithms/state/state.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { InMemory } from "../../../stores/memory/memory-store.ts";
+import { storedPolicy } from "../../../stores/rows/limit-format.ts";
+
+/** The state of a key, with the limits under which it was written. */
+export interface KeyCount {
+  readonly limits: readonly CompiledLimit[];
+  /** The key's state begins at `numbers[at]`. */
+  readonly numbers: Float64Array;
+  readonly at: number;
+  readonly metadata?: KeyMetadata | undefined;
+}
+
+/** No key has this slot of a table. */
+const UNKNOWN_SLOT = 0;
+
+export class KeyCounts {
+  readonly #keys: InMemory["keys"];
+  #lastPolicy = storedPolicy("", []);
+
+  constructor(keys: InMemory["keys"]) {
+    this.#keys = keys;
+  }
+
+  /** Whether the key has a slot in the store. Its state may have expired. */
+  has(policy: string, key: string): boolean {
+    return this.#locate(policy, key, UNKNOWN_SLOT) !== undefined;
+  }
+
+  /**
+   * Returns the state of a key, or undefined if it is unused or has expired. Its `numbers` are not a copy.
+   * @param lastSlot the key's last known slot, which saves a search if it is still valid.
+   */
+  get(policy: string, key: string, now: number, lastSlot = UNKNOWN_SLOT): KeyCount | undefined {
+    const location = this.#locate(policy, key, lastSlot);
+    if (location === undefined) return undefined;
+
+    const { table, slot } = location;
+    if (table.resetAfter(slot, now) <= 0) return undefined;
+
+    const limits = table.limitsOf(slot);
+    const state = table.stateWithMetadata(slot, now);
+    return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
+  }
+
+  /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
+  set(policy: string, key: string, count: KeyCount, now: number): void {
+    this.#keys.remove(this.#policyNamed(policy), key);
+
+    const state = stateOfCount(count, now);
+    advanceAll(count.limits, state);
+    const hasExpired =
+      longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now;
+    if (hasExpired) return;
+
+    const { table, slot } = this.#keys.add(this.#policyNamed(policy, count.limits), key, state);
+    if (table.isShared(slot)) {
+      raiseTo(count.limits, table.stateOf(slot, now), count);
+    }
+  }
+
+  #locate(policy: string, key: string, lastSlot: number) {
+    const keys = this.#keys;
+    const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
+    if (table?.keys[lastSlot] === key) return { table, slot: lastSlot };
+    return keys.findAsStored(this.#policyNamed(policy), key);
+  }
+
+  /**
+   * Wraps a name as the `Policy` that the store takes. Only adding a key needs the right limits. Keys arrive in runs of
+   * one policy, so the last object is reused.
+   */
+  #policyNamed(name: string, limits = this.#lastPolicy.limits): Policy {
+    if (name !== this.#lastPolicy.name || limits !== this.#lastPolicy.limits) {
+      this.#lastPolicy = storedPolicy(name, limits);
+    }
+    return this.#lastPolicy;
+  }
+}
+
+/** Returns a view of a count. Writes to it change the count. */
+export function stateOfCount({ numbers, at, metadata }: KeyCount, now: number): State {
+  return { numbers, at, now, entries: undefined, index: 0, metadata };
+}
+
+/**
+ * Raises each limit of a key to its value in `count`, if that is higher.
+ * @returns the difference for the first limit that differs: positive if `count` was higher, negative if it was lower.
+ */
+export function raiseTo(
+  limits: readonly CompiledLimit[],
+  keyState: State,
+  count: KeyCount,
+): number {
+  let other = stateOfCount(count, keyState.now);
+  if (!sameRules(count.limits, limits)) {
+    other = carryOver(count.limits, other, limits, { isPeek: true });
+  }
+  advanceAll(limits, keyState);
+  advanceAll(limits, other);
+
+  const differences = mapLimits(limits, keyState, (limit, state) => {
+    const { numbers, at } = stateOfLimit(limits, other, state.index);
+    const difference = consumed(limit, { ...state, numbers, at }) - consumed(limit, state);
+    if (difference > 0) {
+      state.numbers.set(numbers.subarray(at, at + limit.width), state.at);
+    }
+    return difference;
+  });
+  return differences.find((difference) => difference !== 0) ?? 0;
+}
+
+/** Brings all limits to `state.now`: buckets refill, and windows move on. A peek at no cost does just that. */
+export function advanceAll(limits: readonly CompiledLimit[], state: State): void {
+  peek(limits, state, 0);
+}

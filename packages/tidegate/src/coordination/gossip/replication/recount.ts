@@ -1,0 +1,92 @@
+// Counts a key again after a peer has reset it.
+//
+// Each node reports its units of a key in a register, a running total. A reset publishes a cut: the totals that the
+// resetting node had. This node may have counted later units already, and those must stay. So it empties the key, and
+// charges the units after the cut again. With the cut "A: 30, B: 10" and the registers A: 35 and B: 10, the count is 5.
+
+import type { Policy } from "../../../policy/policy.ts";
+import { isWindow, usedOfLimit } from "../counts/availability.ts";
+import { countWriters, type Register, registersOf } from "../counts/counted-key.ts";
+import { unitsAfter } from "../counts/cut.ts";
+import { type NodeContext, sharesCount } from "../counts/node-context.ts";
+import {
+  assignToWindows,
+  type Charge,
+  chargeOfPresent,
+  createRemoteUnits,
+  type Moment,
+} from "../counts/remote-units.ts";
+import type { PreviousCount } from "./replica.ts";
+
+/** The received write that made the cut of its key grow. */
+interface ResettingWrite {
+  readonly register: Register;
+  /** The total of that register, and the cut of its key, before the write. */
+  readonly previous: PreviousCount;
+  readonly policy: Policy;
+}
+
+/**
+ * Empties a key, and charges the units after its cut. The growth of the resetting write itself is left to the caller.
+ * @returns the refunds after the cut, which are not applied yet.
+ */
+export function recountAfterReset(
+  context: NodeContext,
+  write: ResettingWrite,
+  moment: Moment,
+): Charge[] {
+  const { store, cluster } = context;
+  const { register, policy } = write;
+  const { key } = register;
+  key.markReset(moment.steadyNow);
+
+  // Totals do not show how far a bucket has refilled: of 5 units after the cut, 3 may be back already. So each bucket
+  // is charged at most the units that it would have in use now, if there had been no refunds.
+  const { charges, refunded } = listChargesAfterCut(context, write);
+  const state = store.stateOf(policy, key);
+  const leftToCharge = policy.limits.map(
+    (_, index) => refunded + usedOfLimit(policy, state, index),
+  );
+
+  store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
+
+  const buffer = createRemoteUnits(policy.limits.length);
+  for (const charge of charges.filter(({ units }) => units > 0)) {
+    const units = assignToWindows(policy.limits, charge.source, charge.units, moment, buffer);
+    for (const [index, limit] of policy.limits.entries()) {
+      if (isWindow(limit)) continue;
+
+      const capped = Math.min(charge.units, leftToCharge[index]!);
+      units.present[index] = capped;
+      leftToCharge[index]! -= capped;
+    }
+    units.writers = countWriters(key, cluster.nodes);
+    store.addRemoteUnits(policy, key, units, moment.now);
+  }
+
+  return charges.filter(({ units }) => units < 0);
+}
+
+/** Returns the units of each node after the cut, and the sum of the net refunds after the new cut or the old one. */
+function listChargesAfterCut(
+  context: NodeContext,
+  { register: written, previous, policy }: ResettingWrite,
+): { charges: Charge[]; refunded: number } {
+  const { key } = written;
+
+  // The latest units of this node are in no register yet, so no cut can include them.
+  const unpublished = key.active?.unpublished ?? 0;
+  const charges = [chargeOfPresent(unpublished)];
+  let refunded = Math.max(-unpublished, 0);
+
+  for (const register of registersOf(key)) {
+    if (!sharesCount(context, policy, register.node)) continue;
+
+    const total = register === written ? previous : register;
+    const afterNewCut = unitsAfter(key.cleared, register.node.instance, total);
+    const afterOldCut = unitsAfter(previous.cleared, register.node.instance, total);
+    charges.push({ source: register, units: afterNewCut });
+    refunded += Math.max(-afterNewCut, -afterOldCut, 0);
+  }
+  return { charges, refunded };
+}

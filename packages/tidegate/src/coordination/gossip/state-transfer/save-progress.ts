@@ -1,0 +1,111 @@
+// Tracks what the file with a node's saved counts contains, and whether the file needs a new snapshot.
+//
+// The file is kept up to date with registers, the nodes' running totals for each key. But the store can change in ways
+// that no saved register shows. We call that a miss, and there are two kinds:
+//
+// - A page of a peer's store was copied into ours.
+// - A register was compacted, and so removed, before its last write was saved.
+//
+// Only a snapshot, which saves all keys, repairs a miss. And it does so only if there is no further miss while it runs:
+//
+//   whole ── miss ──► broken ── snapshot begins ──► repairing ── snapshot ends ──► whole
+//                        ▲───────────── miss ───────────┘
+
+import type { CountedKey } from "../counts/counted-key.ts";
+import type { NodeState } from "../counts/node-state.ts";
+import type { WrittenDelta } from "../replication/delta-writer.ts";
+import type { Replica } from "../replication/replica.ts";
+import type { StateTransfer } from "./state-transfer.ts";
+
+export type FileHealth = "whole" | "broken" | "repairing";
+
+export class SaveProgress {
+  readonly #replica: Replica;
+  readonly #stateTransfer: StateTransfer;
+  #health: FileHealth = "whole";
+
+  /** Each snapshot begins a new file. */
+  #fileNumber = 1;
+  readonly #fileVersions = new Map<string, number>();
+
+  /** By instance id: the writes up to this version are in some file, or their miss is recorded already. */
+  #checkedVersions = new Map<string, number>();
+  /** `pagesApplied` at the last check. */
+  #checkedPages = 0;
+
+  constructor(replica: Replica, stateTransfer: StateTransfer) {
+    this.#replica = replica;
+    this.#stateTransfer = stateTransfer;
+  }
+
+  /** The version of each node in the present file, by instance id. */
+  get versions(): ReadonlyMap<string, number> {
+    return this.#fileVersions;
+  }
+
+  versionOf({ instance }: NodeState): number {
+    return this.#fileVersions.get(instance) ?? 0;
+  }
+
+  /** Looks for misses since the last check, and returns the result. */
+  checkHealth(): FileHealth {
+    const { pagesApplied } = this.#stateTransfer;
+    let hasMissed = pagesApplied !== this.#checkedPages;
+    this.#checkedPages = pagesApplied;
+
+    // A new map, so that removed nodes drop out.
+    const checked = new Map<string, number>();
+    for (const node of this.#replica.listed()) {
+      const { instance, lowWatermark: compactedUpTo, isForgotten } = node;
+      const savedUpTo = Math.max(this.#checkedVersions.get(instance) ?? 0, this.versionOf(node));
+      hasMissed ||= compactedUpTo > savedUpTo && !isForgotten;
+      checked.set(instance, Math.max(compactedUpTo, savedUpTo));
+    }
+    this.#checkedVersions = checked;
+
+    if (hasMissed) {
+      this.#health = "broken";
+    }
+    return this.#health;
+  }
+
+  /** Records that all writes that this node has now were read from a file. */
+  recordLoaded(): void {
+    for (const { instance, version } of this.#replica.listed()) {
+      this.#checkedVersions.set(instance, version);
+    }
+  }
+
+  /** Records deltas, the runs of writes in one line, as saved. Returns their keys whose state that line must have. */
+  recordDeltas(deltas: readonly WrittenDelta[]): CountedKey[] {
+    const keys: CountedKey[] = [];
+    for (const { node, from, to } of deltas) {
+      this.#fileVersions.set(node.instance, to);
+
+      node.visitAfter(from, ({ key }, version) => {
+        if (version > to) return false;
+
+        if (!key.isSavedIn(this.#fileNumber)) {
+          key.markSaved(this.#fileNumber);
+          keys.push(key);
+        }
+        return true;
+      });
+    }
+    return keys;
+  }
+
+  beginSnapshot(): void {
+    if (this.checkHealth() === "broken") {
+      this.#health = "repairing";
+    }
+    this.#fileVersions.clear();
+    this.#fileNumber += 1;
+  }
+
+  endSnapshot(): void {
+    if (this.#health === "repairing") {
+      this.#health = "whole";
+    }
+  }
+}
