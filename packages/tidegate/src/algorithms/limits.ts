@@ -74,6 +74,11 @@ export function readLimitId(limit: Limit): string {
   return compileLimit(limit)[0]!.id;
 }
 
+/** Returns the id that a limit would have without its `name`: its unit and period, such as "/1m". */
+export function unnamedId(limit: Limit): string {
+  return readLimitId({ ...limit, name: undefined });
+}
+
 /**
  * The largest sliding window that is counted as a log. A sliding window estimates, and can deny the last unit to an
  * even caller. Up to this limit, one unit is 5 % or more, while an exact log takes little memory.

@@ -3,7 +3,7 @@
 
 import type { CallOptions } from "../limiter.ts";
 import { getOrCreate } from "../platform/collections.ts";
-import { type CallName, validateCallOptions } from "../policy/request.ts";
+import { type CallName, validateCallOptions } from "../policy/call-options.ts";
 import type { Awaitable } from "../ports/awaitable.ts";
 
 /**

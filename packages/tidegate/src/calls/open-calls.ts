@@ -5,7 +5,7 @@
 
 import type { CallOptions } from "../limiter.ts";
 import { type Resolvers, withResolvers } from "../platform/es2024.ts";
-import type { CallName } from "../policy/request.ts";
+import type { CallName } from "../policy/call-options.ts";
 import type { Awaitable } from "../ports/awaitable.ts";
 import { MAX_QUEUE_MS, type Timer, waitAtMost } from "../ports/timer.ts";
 import { runCall } from "./abort.ts";

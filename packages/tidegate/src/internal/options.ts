@@ -76,7 +76,8 @@ export {
   type PolicyIds,
   readPolicyIds,
 } from "../policy/overrides/followed-limits.ts";
-export { effectText, validateOverride, writtenLimits } from "../policy/overrides/overrides.ts";
+export { effectText, validateOverride } from "../policy/overrides/overrides.ts";
+export { writtenLimits } from "../policy/overrides/written-limits.ts";
 export { createPolicy } from "../policy/policy.ts";
 export {
   COORDINATIONS,

@@ -25,17 +25,23 @@ export function readBlockMs(
   rejectBareNumber("duration", duration);
 
   const nowMs = clock.now() / 1_000;
+  const { source, ms } = readBlock(duration, nowMs);
+  if (source === "application" || ms <= DAY_MS) return ms;
+
+  warn(shortenedWarning(duration));
+  return DAY_MS;
+}
+
+interface BlockLength {
+  readonly source: "application" | "header";
+  readonly ms: number;
+}
+
+function readBlock(duration: unknown, nowMs: number): BlockLength {
   const lengthMs = readLength(duration);
-  if (lengthMs !== undefined && !isUnixTime(lengthMs, nowMs)) return lengthMs;
-
-  const waitMs = lengthMs === undefined ? readHeader(duration, nowMs) : roundWait(lengthMs - nowMs);
-  if (Number.isNaN(waitMs)) {
-    const expected = 'a duration such as "4s", or the text of a Retry-After';
-    throw requestError("duration", expected, duration);
-  }
-
-  if (waitMs > DAY_MS) warn(shortenedWarning(duration));
-  return Math.min(waitMs, DAY_MS);
+  if (lengthMs === undefined) return { source: "header", ms: readHeader(duration, nowMs) };
+  if (isUnixTime(lengthMs, nowMs)) return { source: "header", ms: roundWait(lengthMs - nowMs) };
+  return { source: "application", ms: lengthMs };
 }
 
 /** Reads a length such as "30d". Returns undefined for anything else. */
@@ -56,11 +62,20 @@ function isUnixTime(lengthMs: number, nowMs: number): boolean {
   return isNearNow || lengthMs > MAX_DURATION_MS;
 }
 
-/** Returns the wait in a header, or the longest if the header was repeated; NaN if it cannot be read. */
+/**
+ * Returns the wait in a header, or the longest if the header was repeated.
+ * @throws TidegateError INVALID_REQUEST if it cannot be read.
+ */
 function readHeader(text: unknown, nowMs: number): number {
   // A comma between digits is ambiguous: "1,5" may be two values, or one number.
-  if (typeof text !== "string" || /\d,\d/.test(text)) return Number.NaN;
-  return splitHeader(text).reduce((max, value) => Math.max(max, readHeaderTime(value, nowMs)), 0);
+  if (typeof text === "string" && !/\d,\d/.test(text)) {
+    const waitMs = splitHeader(text).reduce(
+      (max, value) => Math.max(max, readHeaderTime(value, nowMs)),
+      0,
+    );
+    if (!Number.isNaN(waitMs)) return waitMs;
+  }
+  throw requestError("duration", 'a duration such as "4s", or the text of a Retry-After', text);
 }
 
 function shortenedWarning(duration: unknown) {

@@ -1,8 +1,12 @@
 // The two ways in which a request gets other limits than its policy's own: it names one of the policy's plans, such as
 // "pro", or it brings a list of limits, as from a database.
 //
-// A store keeps this "choice" with the key, as a string: the name of the plan, or the list as JSON. So a later call can
-// find the limits under which the key was last charged.
+// A store keeps this choice with the key, so that a later call can find the limits under which the key was last
+// charged. For that, the LimitChoice of the request becomes a string, the `choice` of its LimitSet:
+//
+//   {}                  ""
+//   { plan: "pro" }     "pro"
+//   { limits: [...] }   the list as JSON, which begins with "["
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
@@ -68,7 +72,10 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
 }
 
 /** Creates a function that returns the limits that a request chooses, or else `standard`. */
-export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitChoice) => LimitSet {
+export function createChooser(
+  standard: LimitSet,
+  plans: Plans,
+): (request: LimitChoice) => LimitSet {
   const limitSetOfList = createListCache(standard);
 
   return ({ plan, limits }) => {
@@ -105,19 +112,26 @@ function createListCache(standard: LimitSet): (list: readonly Limit[]) => LimitS
   });
 }
 
-/**
- * A list with the same ids as the policy's limits is another version of them. With other ids, its limits are rules of
- * their own, and must not continue the policy's counts. The exception is a limit with the name of the policy, which
- * stands for the policy's single limit.
- */
 function compileList(standard: LimitSet, list: readonly Limit[], choice: string): LimitSet {
-  const { name } = standard.base;
-  const { limits, names } = readLimits(name, "limits", list);
-  const marked = limits.map((limit) => {
-    const hasPolicyIds = idsOfUnit(limits, limit.unit) === idsOfUnit(standard.limits, limit.unit);
-    return hasPolicyIds || limit.name === name ? limit : { ...limit, isOwnRule: true };
-  });
+  const { limits, names } = readLimits(standard.base.name, "limits", list);
+  const marked = limits.map((limit) =>
+    isVersionOfPolicy(limit, limits, standard) ? limit : { ...limit, isOwnRule: true },
+  );
   return createLimitSet({ ...standard, choice }, { limits: marked, names });
+}
+
+/**
+ * Whether a limit in a request's list is another version of a limit of the policy, whose count it may continue.
+ * Otherwise it is a rule of its own. Example: the policy "api" has 100 a minute. A list with 500 a minute has the same
+ * ids, so it is a version. A list with 10 a second is not, unless that limit is named "api".
+ */
+function isVersionOfPolicy(
+  limit: CompiledLimit,
+  list: readonly CompiledLimit[],
+  standard: LimitSet,
+): boolean {
+  const hasPolicyIds = idsOfUnit(list, limit.unit) === idsOfUnit(standard.limits, limit.unit);
+  return hasPolicyIds || limit.name === standard.base.name;
 }
 
 /** The limits of one unit share a state. Returns their ids, as one string to compare. */
@@ -129,8 +143,9 @@ function idsOfUnit(limits: readonly CompiledLimit[], unit: string | undefined): 
 /** Returns the choice that stands for a list of limits. */
 function encodeChoice(limits: readonly Limit[]): string {
   const json = stringifyLimits(limits);
-  if (isListChoice(json) && json.length <= MAX_LIST_LENGTH && PRINTABLE_ASCII.test(json))
+  if (isListChoice(json) && json.length <= MAX_LIST_LENGTH && PRINTABLE_ASCII.test(json)) {
     return json;
+  }
 
   // If a limit is invalid, its own error is more helpful.
   compileLimits(limits);

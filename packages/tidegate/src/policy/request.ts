@@ -1,11 +1,13 @@
-// The requests that a limiter's calls take, and the checks of their fields. Callers may be JavaScript or remote
-// clients, so the checks trust no type. Each throws a TidegateError with the code INVALID_REQUEST.
+// The requests that a limiter's calls take: their types, conversions between their forms, and the checks of their
+// fields. Callers may be JavaScript or remote clients, so the checks trust no type. Each throws a TidegateError with
+// the code INVALID_REQUEST.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
 import { suggestUnits } from "../options/duration.ts";
 import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
+import { isCallOption } from "./call-options.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 
 /**
@@ -61,6 +63,49 @@ export const MAX_LIST_REQUESTS = 256;
  */
 export const MAX_KEY_LENGTH = 65_536;
 
+/** Maximum length of the id of a request, reservation or permit, in UTF-16 code units. */
+export const MAX_ID_LENGTH = 128;
+
+// Conversions between the forms of a request.
+
+/** Like Array.isArray(), which does not narrow a type to its read-only list. */
+export function isList<Item>(value: Item | readonly Item[]): value is readonly Item[] {
+  return Array.isArray(value);
+}
+
+/** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
+export function toRequestList<Request>(requests: Request | readonly Request[]): readonly Request[] {
+  if (!isList(requests)) return [requests];
+  if (requests.length >= 1 && requests.length <= MAX_LIST_REQUESTS) return requests;
+  throw requestError("requests", `a list of 1 to ${MAX_LIST_REQUESTS} requests`, requests.length);
+}
+
+/** Returns the request or the list that was reserved, in the form in which it was passed. */
+export function requestsOf(held: Held): Requests {
+  if (!("requests" in held) || held.requests === undefined) return fieldsOf(held as CheckRequest);
+  return isReservationOfOne(held) ? held.requests[0]! : held.requests;
+}
+
+/**
+ * The result of reserve() lists even a single request in `requests`. Unlike a Held that a caller has written, it has
+ * `allowed`. It has `parts` only if a list was reserved.
+ */
+function isReservationOfOne(held: { readonly requests: readonly CheckRequest[] }): boolean {
+  return held.requests.length === 1 && "allowed" in held && !("parts" in held);
+}
+
+/** A request of `checkEach` may have an id. Returns it without that, and an invalid request, even null, as it is. */
+export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
+  return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
+}
+
+/** Returns only the fields of a request, from an object that may have more. */
+export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
+  return { policy, key, cost, plan, limits };
+}
+
+// Checks of a request and of its fields.
+
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;
@@ -90,43 +135,11 @@ export function rejectOtherFields(request: KeyRequest): void {
 
 function otherFieldError(name: string, value: unknown): TidegateError {
   // `limit` is an option of reset(), but more likely a misspelt `limits`.
-  const isCallOption = name !== "limit" && Object.values(CALL_OPTIONS).flat().includes(name);
-  if (isCallOption) return requestError(name, "an option of the call, not of its request", value);
+  if (name !== "limit" && isCallOption(name))
+    return requestError(name, "an option of the call, not of its request", value);
 
   const problem = unknownKey([name], FIELDS, "field");
   return invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
-}
-
-/** The options that each call takes beside its request. */
-const CALL_OPTIONS = {
-  check: ["id", "chargeDenied", "signal"],
-  checkEach: ["signal"],
-  reserve: ["id", "ttl", "signal"],
-  settle: ["signal"],
-  extend: ["signal"],
-  peek: ["signal"],
-  usage: ["signal"],
-  reset: ["limit", "previous", "signal"],
-  unblock: ["signal"],
-  block: ["signal"],
-  refund: ["id", "signal"],
-  schedule: ["maxWait", "retry", "ttl", "signal"],
-};
-
-export type CallName = keyof typeof CALL_OPTIONS;
-
-/** Throws if `options` has a key that the call does not take. */
-export function validateCallOptions(call: CallName, options: unknown): void {
-  if (options === undefined) return;
-
-  const known = CALL_OPTIONS[call];
-  if (typeof options !== "object") {
-    throw requestError("options", `an object with ${known.join(", ")}`, options);
-  }
-  for (const name in options) {
-    if (known.includes(name)) continue;
-    throw invalid({ ...unknownKey([name], known), owner: call }, "INVALID_REQUEST");
-  }
 }
 
 /**
@@ -193,41 +206,6 @@ export function validateCost(cost: unknown, field: FieldName = "cost"): void {
     validateUnits(units, pathOf(field, unit));
   }
 }
-
-/** Like Array.isArray(), which does not narrow a type to its read-only list. */
-export function isList<Item>(value: Item | readonly Item[]): value is readonly Item[] {
-  return Array.isArray(value);
-}
-
-/** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
-export function toRequestList<Request>(requests: Request | readonly Request[]): readonly Request[] {
-  if (!isList(requests)) return [requests];
-  if (requests.length >= 1 && requests.length <= MAX_LIST_REQUESTS) return requests;
-  throw requestError("requests", `a list of 1 to ${MAX_LIST_REQUESTS} requests`, requests.length);
-}
-
-/** Returns the requests of a reservation, in the form in which they were reserved. */
-export function requestsOf(held: Held): Requests {
-  if (!("requests" in held) || held.requests === undefined) return fieldsOf(held as CheckRequest);
-
-  // A Reservation, which has `allowed`, lists even a single request in `requests`. It has `parts` only if the caller
-  // passed a list.
-  const wasSingle = held.requests.length === 1 && "allowed" in held && !("parts" in held);
-  return wasSingle ? held.requests[0]! : held.requests;
-}
-
-/** A request of `checkEach` may have an id. Returns it without that, and an invalid request, even null, as it is. */
-export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
-  return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
-}
-
-/** Returns only the fields of a request, from an object that may have more. */
-export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
-  return { policy, key, cost, plan, limits };
-}
-
-/** Maximum length of the id of a request, reservation or permit, in UTF-16 code units. */
-export const MAX_ID_LENGTH = 128;
 
 /** Throws if `id` is set and invalid. */
 export function validateId(id: unknown): void {

@@ -1,6 +1,7 @@
 // The policies of a limiter, by name. Requests look up their limits here, and setPolicy(), overrides and grants edit
 // them at run time. An "entry" is a compiled policy with its store; policy-entry.ts shows the forms of a policy.
 
+import { inheritOverrides } from "../../policy/overrides/inherit-overrides.ts";
 import { TidegateError } from "../../errors.ts";
 import type {
   Cost,
@@ -239,7 +240,7 @@ export class PolicyEntries {
     // The overrides of setOverride() outlive a new version of their policy.
     const earlier = this.#entries.get(name);
     if (earlier !== undefined) {
-      const unmatched = compiled.overrides.inherit(earlier.overrides, clock.now());
+      const unmatched = inheritOverrides(compiled.overrides, earlier.overrides, clock.now());
       if (unmatched !== undefined) warn(unmatchedWarning(name, unmatched));
     }
     return compiled;

@@ -96,7 +96,7 @@ export class TargetFinder {
   /** Whether an override applies to a key now, or a grant may. */
   isOverridden({ name, overrides }: PolicyRules, key: string): boolean {
     const hasGrants = this.#grants.policies.size > 0 && this.#grants.of(name, key).size > 0;
-    return hasGrants || (overrides.size > 0 && overrides.appliesTo(key, this.#clock));
+    return hasGrants || (overrides.size > 0 && overrides.mayApplyTo(key, this.#clock));
   }
 
   /** Steps 2 and 3. */

@@ -38,8 +38,8 @@ export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
  * is kept for a week after its end.
  */
 const KEEP_ENDED_US = 7 * 86_400_000_000;
-/** The cache of raised limits holds this many, plus one for each key, because every key may have another sum. */
-const SPARE_RAISED_SETS = 10_000;
+/** Each key may need raised limits of its own. Beyond that number, the cache is cleared after this many stale ones. */
+const MAX_STALE_SETS = 10_000;
 /** Each call of set() sweeps this many keys. It adds at most one, so ended grants cannot pile up. */
 const SWEPT_KEYS = 2;
 
@@ -77,22 +77,16 @@ export class GrantTable {
     }
   }
 
-  /** Returns the limits of a key, raised by its grants; `set` itself if none applies now. */
-  raise(set: LimitSet, key: string, nowUs: number): LimitSet {
-    // The extra units by limit. For speed, a key without grants allocates no array.
-    let extras: number[] | undefined;
-    for (const grant of this.of(set.base.name, key).values()) {
-      const index = findRaised(set, grant, nowUs);
-      if (index < 0) continue;
+  /** Returns the limits of a key, raised by its grants; `limits` itself if none applies now. */
+  raise(limits: LimitSet, key: string, nowUs: number): LimitSet {
+    const extras = sumGrants(limits, this.of(limits.base.name, key), nowUs);
+    return extras === undefined ? limits : this.#getOrCreateRaised(limits, extras);
+  }
 
-      extras ??= set.limits.map(() => 0);
-      extras[index]! += grant.units;
-    }
-    if (extras === undefined) return set;
-
-    const cache = this.#raisedSetsOf(set);
-    if (cache.size > this.#byKey.size + SPARE_RAISED_SETS) cache.clear();
-    return getOrCreate(cache, extras.join(), () => addUnits(set, extras));
+  #getOrCreateRaised(limits: LimitSet, extras: readonly number[]): LimitSet {
+    const byExtras = this.#raisedSetsOf(limits);
+    if (byExtras.size > this.#byKey.size + MAX_STALE_SETS) byExtras.clear();
+    return getOrCreate(byExtras, extras.join(), () => addUnits(limits, extras));
   }
 
   /** Deletes the long-ended grants of one key. The keys take turns. */
@@ -110,6 +104,23 @@ export class GrantTable {
 
 function nameOfKey(policy: string, key: string): string {
   return `${policy}:${countedKey(key)}`;
+}
+
+/** Returns the extra units by limit. For speed, it returns undefined instead of an array if no grant applies. */
+function sumGrants(
+  set: LimitSet,
+  grants: ReadonlyMap<string, GrantEntry>,
+  nowUs: number,
+): number[] | undefined {
+  let extras: number[] | undefined;
+  for (const grant of grants.values()) {
+    const index = findRaised(set, grant, nowUs);
+    if (index < 0) continue;
+
+    extras ??= set.limits.map(() => 0);
+    extras[index]! += grant.units;
+  }
+  return extras;
 }
 
 function addUnits(set: LimitSet, extras: readonly number[]): LimitSet {

@@ -13,18 +13,23 @@ import { findSameLimit, type IdPair, readIdPair } from "../../algorithms/same-li
 import { memoize } from "../../platform/memoize.ts";
 import type { LimitSet } from "../limit-set.ts";
 
-/** A checked grant, as it is saved. Its times are in ISO 8601. */
+/**
+ * A checked grant, as it is saved. Its times are in ISO 8601.
+ *
+ * It has two ends, because the same window may be daily in one plan and monthly in another. A grant on 10 January under
+ * the daily plan has `period.end` on the 11th. If the key may change to the monthly plan, `periodEnd` is 1 February.
+ */
 export interface Grant {
-  /** The id of the calendar window. */
+  /** The id of the calendar window that it raises, such as "quota" or "/month". */
   readonly limit: string;
-  /** The ids of all calendar windows that had its unit in its list. They help to recognise it in another list. */
+  /** All calendar windows with the same unit in its list. They help to recognise the window in another list. */
   readonly ids: readonly IdPair[];
   readonly units: number;
   /** The grant is for the period that contains this time. */
   readonly at: string;
-  /** That period, under the window for which the grant was made. */
+  /** That period in the window for which the grant was made: its length, such as "day", and its end. */
   readonly period: { readonly per: string; readonly end: string };
-  /** The latest end of the grant, under any plan. */
+  /** The grant expires at this time under every plan. */
   readonly periodEnd: string;
   /** Whether the grant was taken back. It then only keeps its id in use. */
   readonly isUndone?: boolean;
@@ -40,10 +45,11 @@ type CalendarLimit = Extract<CompiledLimit, CalendarWindowLimit>;
 
 /** Returns the index of the limit that a grant raises now, or -1. */
 export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): number {
-  if (grant.isUndone || nowUs >= grant.periodEndUs) return -1;
+  const hasExpired = nowUs >= grant.periodEndUs;
+  if (grant.isUndone || hasExpired) return -1;
 
   const window = cachedWindowIn(set)(grant);
-  if (window === null || !isInPeriod(window, grant, nowUs)) return -1;
+  if (window === null || !appliesNow(grant, window, nowUs)) return -1;
   return set.limits.indexOf(window);
 }
 
@@ -52,20 +58,32 @@ const cachedWindowIn = memoize((set: LimitSet) =>
   memoize((grant: Grant) => findGrantedWindow(set, grant) ?? null),
 );
 
-function isInPeriod(window: CalendarLimit, { atUs, period }: GrantEntry, nowUs: number): boolean {
-  const boundaries = window.calendar.boundariesAround(nowUs);
-  if (atUs >= boundaries[WINDOW_START]!) return atUs < boundaries[WINDOW_END]!;
+/** A grant applies in the period of `window` that contains its time. */
+function appliesNow(grant: GrantEntry, window: CalendarLimit, nowUs: number): boolean {
+  const current = window.calendar.boundariesAround(nowUs);
+  const isForEarlierPeriod = grant.atUs < current[WINDOW_START]!;
+  if (isForEarlierPeriod) return hasBillingDayMoved(grant, window, nowUs);
 
-  // A new period has begun since the grant. If the grant's own period has not ended, the billing day has moved.
-  return window.period === period.per && nowUs < toUs(period.end);
+  const isForLaterPeriod = grant.atUs >= current[WINDOW_END]!;
+  return !isForLaterPeriod;
+}
+
+/** Whether a window has begun a new period of the same length, although the grant's original one has not ended. */
+function hasBillingDayMoved(
+  { period: original }: Grant,
+  window: CalendarLimit,
+  nowUs: number,
+): boolean {
+  return window.period === original.per && nowUs < toUs(original.end);
 }
 
 /** Returns the calendar window of `set` that is the same limit as the one for which a grant was made. */
 export function findGrantedWindow(
   set: LimitSet,
-  { limit, ids }: Pick<Grant, "limit" | "ids">,
+  { limit: grantedId, ids: idsAtGrant }: Pick<Grant, "limit" | "ids">,
 ): CalendarLimit | undefined {
-  const before = ids.map(readIdPair);
+  // Compare the windows of the grant's unit, then and now, as if the one list had been edited into the other.
+  const before = idsAtGrant.map(readIdPair);
   const grantedUnit = before[0]!.unit;
   const windows = windowsOf(set).filter(({ unit = "" }) => unit === grantedUnit);
   const after = windows.map(idPairOf).map(readIdPair);
@@ -73,7 +91,7 @@ export function findGrantedWindow(
   // Paid units must not get lost, so a doubtful match counts. But requests may bring rules of their own with different
   // names, side by side, and each of them would then hand out the grant.
   const isLenient = !windows.some(({ isOwnRule }) => isOwnRule);
-  const same = findSameLimit(limit, { before, after, isLenient });
+  const same = findSameLimit(grantedId, { before, after, isLenient });
   return windows.find(({ id }) => id === same?.id);
 }
 

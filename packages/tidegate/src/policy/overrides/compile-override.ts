@@ -11,10 +11,11 @@ import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
-import { readLimits } from "../named-limits.ts";
+import { type NamedLimits, readLimits } from "../named-limits.ts";
 import { findPlan, isListChoice, limitSetsOf, type Plans } from "../plans.ts";
 import type { OverrideOptions } from "../policy-options.ts";
-import { findReplaced, findReplacedRule, pinLimits } from "./replaced-limits.ts";
+import { type PinnedLimits, pinLimits } from "./pin-limits.ts";
+import { findCounterpart, placeReplacement, type Replacement } from "./replaced-limits.ts";
 
 /** The plan and limits of an override, compiled for its policy. */
 export interface OverrideLimits {
@@ -26,16 +27,19 @@ export interface OverrideLimits {
   // Only an override that replaces single limits has these two.
   /** The ids of the limits that it replaces, in the policy or in a plan. */
   readonly replaced?: readonly string[];
-  /** Returns its limits, each named after the limit that it replaces; undefined if they need no change. */
-  readonly pin?: (field: FieldName) => readonly Limit[] | undefined;
+  /** Returns its limits, each named after the limit that it replaces. `field` is the path of the override. */
+  readonly pin?: (field: FieldName) => PinnedLimits;
 }
 
-/** The limits of an override. `written[i]` is the source of `compiled[i]`. */
+/** The limits of an override that replaces single limits. */
 interface Replacements {
-  readonly compiled: readonly CompiledLimit[];
-  readonly written: readonly Limit[];
+  /** As the user wrote them. A burst is one limit here, but two of `items`. */
+  readonly source: readonly Limit[];
+  readonly items: readonly Replacement[];
   /** Their path, for errors. */
   readonly field: FieldName;
+  /** The policy's own limits. */
+  readonly standard: LimitSet;
 }
 
 /**
@@ -44,87 +48,121 @@ interface Replacements {
  */
 export function compileOverride(
   field: FieldName,
-  { plan, limits: written, only }: OverrideOptions,
+  { plan, limits, only }: OverrideOptions,
   standard: LimitSet,
   plans: Plans,
 ): OverrideLimits {
-  const underlying =
-    plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
-  if (written === undefined) return forEveryRequest(underlying);
+  const ofPlan =
+    plan === undefined ? undefined : findPlan(plans, pathOf(field, "plan"), plan).assigned;
+  if (limits === undefined) return forEveryRequest(ofPlan ?? standard);
 
   const limitsField = pathOf(field, "limits");
-  const own = readLimits(standard.base.name, limitsField, written);
-  if (only) return forEveryRequest(createLimitSet(standard, own));
-
-  // The caller may change its list later, so keep a copy.
-  const copy = written.map((limit) => ({ ...limit }));
-  const replacements = {
-    compiled: own.limits,
-    written: copy.flatMap(validateLimit),
-    field: limitsField,
-  };
-  const applyTo = (set: LimitSet) => replaceLimits(set, replacements, standard);
-
-  // If a plan would get too many limits, throw now instead of at its first request.
-  const targets = plan === undefined ? limitSetsOf(standard, plans) : [underlying];
-  for (const target of targets) {
-    if (target.limits.length + own.limits.length > MAX_LIMITS) applyTo(target);
+  if (only) {
+    return forEveryRequest(
+      createLimitSet(standard, readLimits(standard.base.name, limitsField, limits)),
+    );
   }
 
-  const limits = applyTo(underlying);
-  const applyToChosen = memoize(applyTo);
-  const hasCounterpart = (limit: CompiledLimit) =>
-    targets.some((target) => findReplaced(target.limits, limit) >= 0);
-  let pinned: { limits: Limit[] | undefined } | undefined;
-  return {
-    limits,
-    over(chosen) {
-      // The plan of an override wins over the choice of a request.
-      const isChoiceInForce = plan === undefined && chosen.choice !== "";
-      return isChoiceInForce ? applyToChosen(chosen) : limits;
-    },
-    replaced: own.limits.filter(hasCounterpart).map(({ id }) => id),
-    pin(overrideField) {
-      pinned ??= { limits: pinLimits(pathOf(overrideField, "limits"), copy, targets) };
-      return pinned.limits;
-    },
-  };
+  const replacements = readReplacements(limitsField, limits, standard);
+  return ofPlan === undefined ? overAnyChoice(replacements, plans) : overPlan(replacements, ofPlan);
 }
 
 function forEveryRequest(limits: LimitSet): OverrideLimits {
   return { limits, over: () => limits };
 }
 
-/** Each replacement takes the place of its counterpart in `set`. Without one, it is added if it has a name. */
-function replaceLimits(set: LimitSet, replacements: Replacements, standard: LimitSet): LimitSet {
-  const policy = { name: standard.base.name, limits: standard.limits };
-  const limits = [...set.limits];
-  const names = [...set.names];
+function readReplacements(
+  field: FieldName,
+  limits: readonly Limit[],
+  standard: LimitSet,
+): Replacements {
+  const compiled = readLimits(standard.base.name, field, limits).limits;
 
-  for (const [position, limit] of replacements.compiled.entries()) {
-    const index = isListChoice(set.choice)
-      ? findReplacedRule(set.limits, replacements.written[position]!, policy)
-      : findReplaced(set.limits, limit);
+  // The caller may change its list later, so keep a copy.
+  const source = limits.map((limit) => ({ ...limit }));
+  const items = source
+    .flatMap(validateLimit)
+    .map((written, index) => ({ written, compiled: compiled[index]! }));
+  return { source, items, field, standard };
+}
 
-    const counterpart = limits[index];
-    if (counterpart !== undefined) {
-      limits[index] = withIdentityOf(counterpart, limit);
-    } else if (limit.name !== undefined) {
-      limits.push(limit);
-      // Decisions may already show this name, derived for a limit that has none.
-      names.push(names.includes(limit.name) ? `${limit.name}-override` : limit.name);
-    }
+/** The plan of an override wins over the choice of a request, so all requests get the same limits. */
+function overPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
+  const limits = applyTo(plan, replacements);
+  return { ...forEveryRequest(limits), ...relateTo([plan], replacements) };
+}
+
+/** Without a plan, an override applies to the limits that each request chooses. */
+function overAnyChoice(replacements: Replacements, plans: Plans): OverrideLimits {
+  // If a plan would get too many limits, throw now instead of at its first request.
+  const sets = limitSetsOf(replacements.standard, plans);
+  for (const set of sets) {
+    const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
+    if (mayExceed) validateCount(replacements.field, replaceLimits(set, replacements));
   }
 
-  const isUnchanged = limits.every((limit, index) => limit === set.limits[index]);
+  const limits = applyTo(replacements.standard, replacements);
+  const applyToChosen = memoize((chosen: LimitSet) => applyTo(chosen, replacements));
+  return {
+    limits,
+    over: (chosen) => (chosen.choice === "" ? limits : applyToChosen(chosen)),
+    ...relateTo(sets, replacements),
+  };
+}
+
+/** Finds the limits of these sets to which the replacements refer. */
+function relateTo(
+  sets: readonly LimitSet[],
+  { source, items }: Replacements,
+): Required<Pick<OverrideLimits, "replaced" | "pin">> {
+  const replaced = items
+    .filter(({ compiled }) => sets.some((set) => findCounterpart(set.limits, compiled) >= 0))
+    .map(({ compiled }) => compiled.id);
+
+  // Only a new override is pinned, and that may throw, so it is done on demand. Equal overrides share the result.
+  let pinned: PinnedLimits | undefined;
+  function pin(field: FieldName): PinnedLimits {
+    pinned ??= pinLimits(pathOf(field, "limits"), source, sets);
+    return pinned;
+  }
+  return { replaced, pin };
+}
+
+/** Returns the limits in force; `set` itself if no replacement affects it. */
+function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
+  const inForce = replaceLimits(set, replacements);
+  const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
   if (isUnchanged) return set;
 
-  if (limits.length > MAX_LIMITS) {
-    const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
-    const remedy = "set only: true, or replace some by name";
-    throw optionError(replacements.field, expected, limits.length, remedy);
+  validateCount(replacements.field, inForce);
+  return createLimitSet(set, inForce);
+}
+
+function validateCount(field: FieldName, { limits }: NamedLimits): void {
+  if (limits.length <= MAX_LIMITS) return;
+
+  const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
+  throw optionError(field, expected, limits.length, "set only: true, or replace some by name");
+}
+
+function replaceLimits(set: LimitSet, { items, standard }: Replacements): NamedLimits {
+  const policy = { name: standard.base.name, limits: standard.limits };
+  const target = { limits: set.limits, inPlaceOf: isListChoice(set.choice) ? policy : undefined };
+
+  const limits = [...set.limits];
+  const names = [...set.names];
+  for (const replacement of items) {
+    const { compiled } = replacement;
+    const place = placeReplacement(replacement, target);
+    if (place === "added") {
+      // An added limit has its name as its id. Decisions may already show that name for a limit that has none.
+      limits.push(compiled);
+      names.push(names.includes(compiled.id) ? `${compiled.id}-override` : compiled.id);
+    } else if (place !== "unused") {
+      limits[place] = withIdentityOf(limits[place]!, compiled);
+    }
   }
-  return createLimitSet(set, { limits, names });
+  return { limits, names };
 }
 
 /** Counts follow the id of their limit, so with the identity of its counterpart, a replacement keeps the count. */

@@ -6,7 +6,7 @@
 // the change. See docs/design/changed-limits.md.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
-import { readLimitId, validateLimit } from "../../algorithms/limits.ts";
+import { readLimitId, unnamedId, validateLimit } from "../../algorithms/limits.ts";
 import {
   findSameLimit,
   type IdPair,
@@ -14,7 +14,6 @@ import {
   readIdPair,
 } from "../../algorithms/same-limit.ts";
 import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
-import { unnamedId } from "./replaced-limits.ts";
 
 /** The ids of the limits in one version of a policy, by plan. The key "" stands for the policy's own limits. */
 export type PolicyIds = Readonly<Record<string, readonly IdPair[]>>;
@@ -67,18 +66,26 @@ export function followId(
 ): string[] {
   const changes = listChanges(before, after, onlyPlan);
   const presentIds = changes.flatMap((change) => findSameLimit(id, change)?.id ?? []);
-
-  // An override applies to all plans. If one of them had the new id for one of several limits, the override would begin
-  // to replace that limit too.
-  const severalLimits = changes.map((change) => change.before).filter((list) => list.length > 1);
-  const takenIds = severalLimits.flat().map((limit) => limit.id);
-  const usable = presentIds.filter((present) => present === id || !takenIds.includes(present));
+  const usable = presentIds.filter((present) => present === id || !isTaken(present, changes));
   return usable.length > 0 ? [...new Set(usable)] : [id];
+}
+
+/**
+ * Whether a plan had this id for one of several limits. An override applies to all plans, so it must not move to such
+ * an id. Example: the only limit of "free" changes from "/month" to "/1d", while "pro" has both. If an override of
+ * "/month" followed it, it would begin to replace the daily limit of "pro".
+ */
+function isTaken(id: string, changes: readonly ListChange[]): boolean {
+  return changes.some(({ before }) => before.length > 1 && before.some((limit) => limit.id === id));
 }
 
 /** Pairs the old and the new limits of each plan that both versions have. */
 function listChanges(before: PolicyIds, after: PolicyIds, onlyPlan?: string): ListChange[] {
-  return Object.entries(before)
-    .filter(([plan]) => plan === (onlyPlan ?? plan) && Object.hasOwn(after, plan))
-    .map(([plan, ids]) => ({ before: ids.map(readIdPair), after: after[plan]!.map(readIdPair) }));
+  const plans = onlyPlan === undefined ? Object.keys(before) : [onlyPlan];
+  return plans
+    .filter((plan) => Object.hasOwn(before, plan) && Object.hasOwn(after, plan))
+    .map((plan) => ({
+      before: before[plan]!.map(readIdPair),
+      after: after[plan]!.map(readIdPair),
+    }));
 }

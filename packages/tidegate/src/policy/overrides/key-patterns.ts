@@ -81,19 +81,25 @@ export class KeyPatterns<Entry> {
   }
 
   #findPattern(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    hashEnds(key, this.#maxPrefixLength, this.#maxSuffixLength);
-    for (const shape of this.#shapes) {
+    let match = this.#findFromShape(0, key);
+    while (match !== undefined && accepts !== undefined && !accepts(match.entry)) {
+      const shapeIndex = this.#indexOfShape(match.prefix.length, match.suffix.length);
+      match = this.#findFromShape(shapeIndex + 1, key);
+    }
+    return match?.entry;
+  }
+
+  /** Returns the first pattern that matches a key, among the shapes from this index on. */
+  #findFromShape(firstIndex: number, key: string): Pattern<Entry> | undefined {
+    const ends = hashEnds(key, this.#maxPrefixLength, this.#maxSuffixLength);
+    for (let index = firstIndex; index < this.#shapes.length; index += 1) {
       // The `*` may be empty, but the prefix and the suffix must not overlap.
+      const shape = this.#shapes[index]!;
       if (shape.prefixLength + shape.suffixLength > key.length) continue;
 
-      const candidates = shape.patterns.get(hashFor(shape));
-      if (candidates === undefined) continue;
-      const pattern = findMatch(candidates, key);
-      if (pattern === undefined) continue;
-      if (accepts === undefined || accepts(pattern.entry)) return pattern.entry;
-
-      // `accepts` may have searched for another key, which overwrites the hashes.
-      hashEnds(key, this.#maxPrefixLength, this.#maxSuffixLength);
+      const candidates = shape.patterns.get(hashFor(shape, ends));
+      const match = candidates && findMatch(candidates, key);
+      if (match !== undefined) return match;
     }
     return undefined;
   }
@@ -104,8 +110,7 @@ export class KeyPatterns<Entry> {
 
     // Look the pattern up by the shortest key that it matches.
     const shortestKey = prefix + suffix;
-    hashEnds(shortestKey, prefix.length, suffix.length);
-    const hash = hashFor(shape);
+    const hash = hashFor(shape, hashEnds(shortestKey, prefix.length, suffix.length));
     const candidates = shape.patterns.get(hash) ?? [];
 
     const old = findMatch(candidates, shortestKey);
@@ -120,10 +125,14 @@ export class KeyPatterns<Entry> {
     if (shape.patterns.size === 0) this.#shapes.splice(this.#shapes.indexOf(shape), 1);
   }
 
-  #getOrCreateShape(prefixLength: number, suffixLength: number): Shape<Entry> {
-    const known = this.#shapes.find(
+  #indexOfShape(prefixLength: number, suffixLength: number): number {
+    return this.#shapes.findIndex(
       (shape) => shape.prefixLength === prefixLength && shape.suffixLength === suffixLength,
     );
+  }
+
+  #getOrCreateShape(prefixLength: number, suffixLength: number): Shape<Entry> {
+    const known = this.#shapes[this.#indexOfShape(prefixLength, suffixLength)];
     if (known !== undefined) return known;
 
     const shape = { prefixLength, suffixLength, patterns: new Map<number, Pattern<Entry>[]>() };
@@ -152,30 +161,41 @@ function findMatch<Entry>(
 const HASH_START = 0x811c9dc5 | 0;
 const HASH_PRIME = 0x01000193;
 
-// At the index n: the hash of the first n, or the last n, characters of the key that hashEnds() was given last. One
-// pass over a key thus serves all shapes. Hashing a slice for each shape took three to eight times as long for a key
-// without a match among 36 shapes, and eighty times as long among a thousand.
-const prefixHashes = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
-const suffixHashes = new Int32Array(MAX_LENGTH + 1).fill(HASH_START);
+/**
+ * At the index n: the hash of the first n, or the last n, characters of a key. One pass over a key thus serves all
+ * shapes. Hashing a slice for each shape took three to eight times as long among 36 shapes.
+ */
+interface EndHashes {
+  readonly prefixes: Int32Array;
+  readonly suffixes: Int32Array;
+}
 
-function hashEnds(key: string, maxPrefixLength: number, maxSuffixLength: number): void {
+const sharedHashes: EndHashes = {
+  prefixes: new Int32Array(MAX_LENGTH + 1).fill(HASH_START),
+  suffixes: new Int32Array(MAX_LENGTH + 1).fill(HASH_START),
+};
+
+/** For speed, every call returns the same object. So the result is valid only until the next call. */
+function hashEnds(key: string, maxPrefixLength: number, maxSuffixLength: number): EndHashes {
+  const { prefixes, suffixes } = sharedHashes;
   const { length } = key;
   let hash = HASH_START;
   for (let count = 1; count <= maxPrefixLength && count <= length; count += 1) {
     hash = Math.imul(hash ^ key.charCodeAt(count - 1), HASH_PRIME);
-    prefixHashes[count] = hash;
+    prefixes[count] = hash;
   }
 
   hash = HASH_START;
   for (let count = 1; count <= maxSuffixLength && count <= length; count += 1) {
     hash = Math.imul(hash ^ key.charCodeAt(length - count), HASH_PRIME);
-    suffixHashes[count] = hash;
+    suffixes[count] = hash;
   }
+  return sharedHashes;
 }
 
-/** Returns the hash under which a shape would have the pattern for the key that hashEnds() was given last. */
-function hashFor({ prefixLength, suffixLength }: Shape<unknown>): number {
-  return Math.imul(prefixHashes[prefixLength]!, HASH_PRIME) ^ suffixHashes[suffixLength]!;
+/** Returns the hash under which a shape would have the pattern for the key with these ends. */
+function hashFor({ prefixLength, suffixLength }: Shape<unknown>, ends: EndHashes): number {
+  return Math.imul(ends.prefixes[prefixLength]!, HASH_PRIME) ^ ends.suffixes[suffixLength]!;
 }
 
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */

@@ -12,23 +12,10 @@ import { couldAllow, type LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { Cost } from "../request.ts";
-import { followId, followLimits, type PolicyIds } from "./followed-limits.ts";
+import type { PolicyIds } from "./followed-limits.ts";
 import { KeyPatterns } from "./key-patterns.ts";
-import { type CompileOverride, OverrideEffects, type SharedEffect } from "./override-effects.ts";
-import { readOverride } from "./overrides.ts";
-
-/** A checked override. */
-export interface TableEntry {
-  readonly options: OverrideOptions;
-  /** Its end in microseconds since the epoch; Infinity if it has none. */
-  readonly untilUs: number;
-  /** Its plan and limits, compiled. Undefined if it blocks its keys, or makes them unlimited. */
-  readonly effect: SharedEffect | undefined;
-  /** The override of the same key that applies after this one has ended. */
-  readonly next: TableEntry | undefined;
-  /** Whether it comes from the policy's option `overrides`, and not from set(). */
-  readonly isOption: boolean;
-}
+import { chainOf, currentOf, readChain, readPinned, type TableEntry } from "./override-chain.ts";
+import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
 
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
 const SWEPT_KEYS = 2;
@@ -60,7 +47,7 @@ export class OverrideTable {
     this.units = this.#effects.units;
   }
 
-  // Lookups by the key of a request.
+  // Lookups by the key of a request. These match patterns: "vip-7" finds the override of "vip-*".
 
   /** Returns the override that applies to a key at a time; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): TableEntry | undefined {
@@ -69,8 +56,11 @@ export class OverrideTable {
     return currentOf(this.#patterns.find(key, applies), nowUs);
   }
 
-  /** Whether an override applies to a key now. Every check calls it, so it reads the clock only if it must. */
-  appliesTo(key: string, clock: { now(): number }): boolean {
+  /**
+   * A quick test for every check: if it is false, find() has no result now. For an override without an end, it neither
+   * reads the clock nor calls `yields`.
+   */
+  mayApplyTo(key: string, clock: { now(): number }): boolean {
     const entry = this.#patterns.find(key);
     if (entry === undefined) return false;
     return entry.untilUs === Number.POSITIVE_INFINITY || this.find(key, clock.now()) !== undefined;
@@ -100,7 +90,7 @@ export class OverrideTable {
     return Number.POSITIVE_INFINITY;
   }
 
-  // Lookups by the key or pattern for which an override was set, in any notation.
+  // Lookups for editing, by the key or pattern as it was set. Only "vip-*" gets the override of "vip-*".
 
   /** Returns the first override of its chain, even if that has ended. */
   get(key: string): OverrideOptions | undefined {
@@ -128,7 +118,7 @@ export class OverrideTable {
 
     for (const [index, override] of overrides.entries()) {
       const field = pathOf(this.#path, index);
-      const entry = { ...this.#readPinned(field, override), isOption: true };
+      const entry = { ...readPinned(this.#effects, field, override), isOption: true };
       if (this.get(override.key) !== undefined) {
         throw optionError(pathOf(field, "key"), "unique among the keys and patterns", override.key);
       }
@@ -145,7 +135,9 @@ export class OverrideTable {
     override: OverrideOptions,
     field: FieldName = pathOf(this.#path, override.key),
   ): OverrideOptions {
-    return override.limits === undefined ? override : this.#readPinned(field, override).options;
+    return override.limits === undefined
+      ? override
+      : readPinned(this.#effects, field, override).options;
   }
 
   /**
@@ -153,45 +145,12 @@ export class OverrideTable {
    * @throws TidegateError INVALID_OPTION, and changes nothing.
    */
   set(key: string, overrides: readonly OverrideOptions[]): void {
-    this.#replace(key, this.#readChain(key, overrides));
+    this.#replace(key, readChain(this.#effects, pathOf(this.#path, key), key, overrides));
   }
 
   /** The dry run of set(). */
   check(key: string, overrides: readonly OverrideOptions[]): void {
-    this.#readChain(key, overrides);
-  }
-
-  /**
-   * Takes over the overrides that set() has put into the table of an earlier version of the policy.
-   * @returns the id of a limit that one of them replaced, if the policy no longer has it.
-   * @throws TidegateError INVALID_OPTION if one that has not ended does not fit.
-   */
-  inherit(earlier: OverrideTable, nowUs: number): string | undefined {
-    let lostId: string | undefined;
-    for (const first of earlier.entries()) {
-      if (first.isOption) continue;
-      const lasting = chainOf(first).filter(({ untilUs }) => untilUs > nowUs);
-      if (lasting.length === 0) continue;
-
-      const { key } = first.options;
-      const followed = lasting.map(({ options }) => followLimits(options, earlier.ids, this.ids));
-      const inherited = this.#readChain(key, followed);
-      this.#replace(key, inherited);
-
-      for (const [index, entry] of chainOf(inherited).entries()) {
-        lostId ??= this.#findLostId(lasting[index]!, earlier.ids, entry);
-      }
-    }
-    return lostId;
-  }
-
-  /** Returns a limit that `old` replaced, but its successor `inherited` does not. */
-  #findLostId(old: TableEntry, oldIds: PolicyIds, inherited: TableEntry): string | undefined {
-    const replacedBefore = old.effect?.replaced ?? [];
-    const replacedNow = inherited.effect?.replaced ?? [];
-    return replacedBefore
-      .flatMap((id) => followId(id, oldIds, this.ids, inherited.options.plan))
-      .find((id) => !replacedNow.includes(id));
+    readChain(this.#effects, pathOf(this.#path, key), key, overrides);
   }
 
   /** Removes a few chains whose overrides have all ended. The keys take turns. Call it with each set(). */
@@ -225,50 +184,4 @@ export class OverrideTable {
     }
     this.size = this.#entries.size;
   }
-
-  /** Checks the overrides of a key, links them, and returns the first. */
-  #readChain(key: string, overrides: readonly OverrideOptions[]): TableEntry | undefined {
-    const field = pathOf(this.#path, key);
-    let first: TableEntry | undefined;
-    for (const override of overrides.toReversed()) {
-      first = this.#readEntry(field, override, first);
-
-      const isSameKey = override.key === key || canonicalKey(override.key) === canonicalKey(key);
-      if (!isSameKey) throw optionError(pathOf(field, "key"), "left out", override.key);
-    }
-    return first;
-  }
-
-  #readPinned(field: FieldName, override: OverrideOptions): TableEntry {
-    const entry = this.#readEntry(field, override);
-    const limits = entry.effect?.pin?.(field);
-    return limits === undefined ? entry : this.#readEntry(field, { ...override, limits });
-  }
-
-  #readEntry(field: FieldName, options: OverrideOptions, next?: TableEntry): TableEntry {
-    const untilUs = readOverride(field, options);
-    const hasLimits = !options.blocked && !options.unlimited;
-    const effect = hasLimits ? this.#effects.getOrCompile(field, options) : undefined;
-    return { options: frozenCopy(options), untilUs, effect, next, isOption: false };
-  }
-}
-
-/** The caller may change its object later. A frozen one needs no copy, which matters with 100,000 of them. */
-function frozenCopy(override: OverrideOptions): OverrideOptions {
-  if (Object.isFrozen(override)) return override;
-
-  const limits = override.limits?.map((limit) => ({ ...limit }));
-  return Object.freeze({ ...override, ...(limits && { limits }) });
-}
-
-/** Returns an entry and its successors. */
-function chainOf(entry: TableEntry | undefined): TableEntry[] {
-  return entry === undefined ? [] : [entry, ...chainOf(entry.next)];
-}
-
-/** Returns the first entry of a chain that has not ended. */
-function currentOf(first: TableEntry | undefined, nowUs: number): TableEntry | undefined {
-  let entry = first;
-  while (entry !== undefined && nowUs >= entry.untilUs) entry = entry.next;
-  return entry;
 }

@@ -1,128 +1,71 @@
-// Finds the limit of a policy that a limit of an override replaces. The two are matched by id: the name, or else the
-// unit and period, such as "/1m".
+// Decides what each limit of an override does to a list of limits. It replaces its counterpart there: the limit with
+// the same id, which is its name, or else its unit and period, such as "/1m". Without a counterpart, it is added if it
+// has a name.
 //
-// A user may also mean a limit in looser ways, which depend on the policy as it is now. So a new override is "pinned":
-// each of its limits gets the id of its counterpart as its name. Example: a policy has only 100 a minute, and an
-// override has 5,000 an hour. That is saved with the name "/1m", so it still applies if the policy gets more limits.
+// Example: a list has "burst" and an unnamed monthly limit. An override's "burst" replaces the first, and its "daily"
+// is added. Its unnamed hourly limit is unused, because it may be meant for the list of another plan.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
-import { type CompiledLimit, isPermits } from "../../algorithms/dispatch.ts";
-import { compileLimits, readLimitId, validateLimit } from "../../algorithms/limits.ts";
-import { joinWords, optionError } from "../../options/options.ts";
-import { type FieldName, invalid, pathOf, show } from "../../options/problem.ts";
-import type { NamedLimits } from "../named-limits.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { unnamedId } from "../../algorithms/limits.ts";
 
-/** Returns the index of the limit that `limit` replaces, or -1. */
-export function findReplaced(limits: readonly CompiledLimit[], limit: CompiledLimit): number {
-  return limits.findIndex(({ id, unit }) => id === limit.id && unit === limit.unit);
-}
-
-/** Like findReplaced(), among the limits that a request brings. */
-export function findReplacedRule(
-  rules: readonly CompiledLimit[],
-  written: Limit,
-  policy: { readonly name: string; readonly limits: readonly CompiledLimit[] },
-): number {
-  // These rules are separate from the policy's limits. So an override that was pinned to another period, as in the
-  // example above, must not change their periods: without a name, it matches by its own.
-  const limit = compileLimits([written])[0]!;
-  const index = findReplaced(rules, { ...limit, id: limit.name ?? unnamedId(written) });
-  if (index >= 0) return index;
-
-  // A rule with the name of the policy, as CL.THROTTLE sends it, stands for the policy's single limit.
-  const replacesSingleLimit = policy.limits.length === 1 && policy.limits[0]!.id === limit.id;
-  return replacesSingleLimit ? findReplaced(rules, { ...limit, id: policy.name }) : -1;
-}
-
-/** Returns the id that a limit would have without its `name`. */
-export function unnamedId(limit: Limit): string {
-  return readLimitId({ ...limit, name: undefined });
-}
-
-/** The limits that an override may replace. */
-interface Candidates {
-  readonly limits: readonly CompiledLimit[];
-  /** By limit: the name that decisions show. It is derived from the policy's if the limit has none. */
-  readonly shownNames: readonly string[];
-  /** Their different ids. */
-  readonly ids: readonly string[];
-  /** Set if they all have one id, and the override has just one limit that could be meant for it. */
-  readonly single: CompiledLimit | undefined;
-}
-
-/**
- * Pins the limits of a new override. Returns undefined if each has the id of its counterpart already.
- * @param lists the limits of the override's plan, or else those of the policy and of all plans.
- * @throws TidegateError INVALID_OPTION if a limit without a name matches none, or if a name is that of another unit.
- */
-export function pinLimits(
-  field: FieldName,
-  written: readonly Limit[],
-  lists: readonly NamedLimits[],
-): Limit[] | undefined {
-  const given = written.flatMap(validateLimit);
-  const compiled = compileLimits(given);
-  const candidates = listCandidates(lists, compiled);
-
-  const pinned = given.map((limit, index) =>
-    pinLimit({ written: limit, compiled: compiled[index]!, field, index }, candidates),
-  );
-  const isChanged = pinned.some((limit, index) => limit !== given[index]);
-  return isChanged ? pinned : undefined;
-}
-
-function listCandidates(lists: readonly NamedLimits[], own: readonly CompiledLimit[]): Candidates {
-  const limits = lists.flatMap((list) => list.limits);
-  const shownNames = lists.flatMap((list) => list.names);
-  const ids = [...new Set(limits.map(({ id }) => id))];
-
-  // A limit with a new name is an addition, not a replacement.
-  const replacing = own.filter(({ id, name }) => name === undefined || ids.includes(id));
-  const single = ids.length === 1 && replacing.length === 1 ? limits[0] : undefined;
-  return { limits, shownNames, ids, single };
-}
-
-/** One limit of an override, with its place in the list `field`. */
-interface OwnLimit {
+/** One limit of an override, in both of its forms. */
+export interface Replacement {
   readonly written: Limit;
   readonly compiled: CompiledLimit;
-  readonly field: FieldName;
-  readonly index: number;
 }
 
-function pinLimit({ written, compiled, field, index }: OwnLimit, candidates: Candidates): Limit {
-  const { id, name, unit } = compiled;
-  const { limits, shownNames, ids, single } = candidates;
+/** A list of limits to which an override is applied. */
+export interface TargetList {
+  readonly limits: readonly CompiledLimit[];
+  /** Only if a request has brought the list: the policy whose limits it stands in for. */
+  readonly inPlaceOf: NamedPolicy | undefined;
+}
 
-  // Match by id, or else by the name that decisions show.
-  const matches = ids.includes(id)
-    ? limits.filter((limit) => limit.id === id)
-    : limits.filter((_, position) => shownNames[position] === name);
-  const counterpart = matches.find((limit) => limit.unit === unit);
-  if (counterpart !== undefined) {
-    return counterpart.id === id ? written : { ...written, name: counterpart.id };
-  }
+interface NamedPolicy {
+  readonly name: string;
+  readonly limits: readonly CompiledLimit[];
+}
 
-  const [ofOtherUnit] = matches;
-  if (ofOtherUnit !== undefined) {
-    const expectedUnit = ofOtherUnit.unit ? show(ofOtherUnit.unit) : "left out";
-    const expected = `${expectedUnit}, as in the limit ${show(id)}`;
-    throw optionError(pathOf(field, index, "unit"), expected, unit);
-  }
+/** The index of the limit that is replaced, or what happens instead. */
+export type Placement = number | "added" | "unused";
 
-  // A new name adds a limit. A limit with its own id as its name is meant for the limits that requests bring.
-  if (name !== undefined || written.name === unnamedId(written)) return written;
+export function placeReplacement(
+  replacement: Replacement,
+  { limits, inPlaceOf }: TargetList,
+): Placement {
+  const index =
+    inPlaceOf === undefined
+      ? findCounterpart(limits, replacement.compiled)
+      : findInRequestList(limits, replacement, inPlaceOf);
 
-  const fitsSingle =
-    single !== undefined && single.unit === unit && isPermits(single) === isPermits(written);
-  if (fitsSingle && written.name === undefined) return { ...written, name: single.id };
+  if (index >= 0) return index;
+  return replacement.compiled.name === undefined ? "unused" : "added";
+}
 
-  throw invalid({
-    path: pathOf(field),
-    wrong: `must match the id of a limit, ${joinWords(ids.map(show))}`,
-    got: show(id),
-    remedy: "set name to the id of the limit to replace, or to a new name to add a limit",
-  });
+/** Returns the index of the limit with this id and unit, or -1. */
+export function findCounterpart(
+  limits: readonly CompiledLimit[],
+  { id, unit }: Pick<CompiledLimit, "id"> & { readonly unit?: string | undefined },
+): number {
+  return limits.findIndex((limit) => limit.id === id && limit.unit === unit);
+}
+
+/** Like findCounterpart(), among the limits that a request brings. */
+function findInRequestList(
+  limits: readonly CompiledLimit[],
+  { written, compiled }: Replacement,
+  policy: NamedPolicy,
+): number {
+  // An unnamed hourly limit can have the id "/1m", to replace that limit of the policy (see pin-limits.ts). But it must
+  // not turn a request's own limit per minute into an hourly one. So here it matches by its real period.
+  const { name, unit } = compiled;
+  const index = findCounterpart(limits, { id: name ?? unnamedId(written), unit });
+  if (index >= 0) return index;
+
+  // If the policy has a single limit, a request can bring its own version of that under the name of the policy.
+  const replacesSingleLimit = policy.limits.length === 1 && policy.limits[0]!.id === compiled.id;
+  return replacesSingleLimit ? findCounterpart(limits, { id: policy.name, unit }) : -1;
 }
 
 /**

@@ -30,37 +30,60 @@ export function shareOfPolicy(policy: Policy, nodes: number, cost = 0): Policy {
   return cost > cached.share.maxCost ? createShare(policy, nodes, cost) : cached.share;
 }
 
-function createShare(policy: Policy, nodes: number, cost: number): Policy {
-  const parts: CompiledLimit[] = [];
-  const debtBuckets: CompiledLimit[] = [];
-  const limitNames = [...policy.limitNames];
-  const nearRemaining = policy.nearRemaining.map((near) => Math.floor(near / nodes));
-
-  for (const [index, whole] of policy.limits.entries()) {
-    const part = partOfLimit(whole, 1, nodes);
-    const canLockOut = !whole.soft && part.limit !== whole.limit;
-    const needed = Math.min(cost, whole.limit);
-    parts.push(canLockOut && needed > part.limit ? withRoom(part, needed) : part);
-
-    if (canLockOut && isQuota(part)) {
-      // The buckets follow all other limits. In a decision, each appears under the name of its window.
-      debtBuckets.push(buildDebtBucket(part, needed));
-      limitNames.push(limitNames[index]!);
-      nearRemaining.push(nearRemaining[index]!);
-    }
-  }
-
-  const share = withOtherLimits(policy, [...parts, ...debtBuckets]);
-  return Object.freeze({ ...share, limitNames, nearRemaining });
+/** One limit of a share, with the values by which decisions describe it. */
+interface SharedLimit {
+  readonly limit: CompiledLimit;
+  readonly name: string;
+  readonly nearRemaining: number;
 }
 
-/** Enlarges a share for one cost. Its `rule` stays the same, so that the key keeps its count. */
-function withRoom(part: CompiledLimit, cost: number): CompiledLimit {
-  if (isBucket(part)) return { ...part, ...bucketOf({ ...part, capacity: cost }), rule: part.rule };
+function createShare(policy: Policy, nodes: number, cost: number): Policy {
+  const parts: SharedLimit[] = [];
+  const debtBuckets: SharedLimit[] = [];
+  for (const [index, whole] of policy.limits.entries()) {
+    const { part, debtBucket } = divideLimit(whole, nodes, cost);
 
-  // A window gets room to spare, and leaves the decision to its debt bucket. With a limit of just `cost` it would have
-  // to be empty, which takes a sliding window up to two lengths.
-  return { ...part, limit: isQuota(part) ? cost + part.limit : cost };
+    // In a decision, a debt bucket appears as its window.
+    const name = policy.limitNames[index]!;
+    const nearRemaining = Math.floor(policy.nearRemaining[index]! / nodes);
+    parts.push({ limit: part, name, nearRemaining });
+    if (debtBucket !== undefined) debtBuckets.push({ limit: debtBucket, name, nearRemaining });
+  }
+
+  const all = [...parts, ...debtBuckets];
+  const limits = all.map(({ limit }) => limit);
+  const limitNames = all.map(({ name }) => name);
+  const nearRemaining = all.map((shared) => shared.nearRemaining);
+  return Object.freeze(withOtherLimits(policy, limits, { limitNames, nearRemaining }));
+}
+
+/** Returns a node's part of one limit, with room for `cost`, and a debt bucket if it is a window or a log. */
+function divideLimit(
+  whole: CompiledLimit,
+  nodes: number,
+  cost: number,
+): { part: CompiledLimit; debtBucket?: CompiledLimit } {
+  const part = partOfLimit(whole, 1, nodes);
+  const canLockOut = !whole.soft && part.limit !== whole.limit;
+  if (!canLockOut) return { part };
+
+  const needed = Math.min(cost, whole.limit);
+  const fits = needed <= part.limit;
+  if (!isQuota(part)) return { part: fits ? part : withCapacity(part, needed) };
+
+  // A window gets room to spare, and leaves the decision to its debt bucket. With a limit of just `needed` it would
+  // have to be empty, which takes a sliding window up to two lengths.
+  const window = fits ? part : { ...part, limit: needed + part.limit };
+  return { part: window, debtBucket: buildDebtBucket(part, needed) };
+}
+
+/**
+ * Returns a bucket or a concurrency limit with another capacity. The `rule` of a bucket contains its capacity, but
+ * must stay: a store converts a count if the rule changes, and large and small costs must share one count.
+ */
+function withCapacity(limit: CompiledLimit, capacity: number): CompiledLimit {
+  if (!isBucket(limit)) return { ...limit, limit: capacity };
+  return { ...limit, ...bucketOf({ ...limit, capacity }), rule: limit.rule };
 }
 
 /**
@@ -75,5 +98,5 @@ function buildDebtBucket({ limit, windowUs }: CompiledLimit, cost: number): Comp
     ...bucketOf({ name, capacity: 2 * limit, units: limit, periodUs: windowUs }),
     id: name,
   };
-  return cost > limit ? withRoom(bucket, cost) : bucket;
+  return cost > limit ? withCapacity(bucket, cost) : bucket;
 }

@@ -1,0 +1,87 @@
+// Turns overrides, as they are written, into the entries of an OverrideTable. One key or pattern can have a chain of
+// them, such as a block until noon and then the plan "pro". Each applies when the one before it has ended.
+
+import { canonicalKey } from "../../options/address-ranges.ts";
+import { optionError } from "../../options/options.ts";
+import { type FieldName, pathOf } from "../../options/problem.ts";
+import type { OverrideOptions } from "../policy-options.ts";
+import type { OverrideEffects, SharedEffect } from "./override-effects.ts";
+import { readOverride } from "./overrides.ts";
+
+/** A checked override. */
+export interface TableEntry {
+  readonly options: OverrideOptions;
+  /** Its end in microseconds since the epoch; Infinity if it has none. */
+  readonly untilUs: number;
+  /** Its plan and limits, compiled. Undefined if it blocks its keys, or makes them unlimited. */
+  readonly effect: SharedEffect | undefined;
+  /** The override of the same key that applies after this one has ended. */
+  readonly next: TableEntry | undefined;
+  /** Whether it comes from the policy's option `overrides`, and was not set at run time. */
+  readonly isOption: boolean;
+}
+
+/**
+ * Checks the overrides of a key, links them, and returns the first.
+ * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
+ */
+export function readChain(
+  effects: OverrideEffects,
+  field: FieldName,
+  key: string,
+  overrides: readonly OverrideOptions[],
+): TableEntry | undefined {
+  let first: TableEntry | undefined;
+  for (const override of overrides.toReversed()) {
+    first = readEntry(effects, field, override, first);
+
+    const isSameKey = override.key === key || canonicalKey(override.key) === canonicalKey(key);
+    if (!isSameKey) throw optionError(pathOf(field, "key"), "left out", override.key);
+  }
+  return first;
+}
+
+/** Checks a new override, and names each of its limits after the limit that it replaces; see pin-limits.ts. */
+export function readPinned(
+  effects: OverrideEffects,
+  field: FieldName,
+  override: OverrideOptions,
+): TableEntry {
+  const entry = readEntry(effects, field, override);
+  const pinned = entry.effect?.pin?.(field);
+  return pinned?.isChanged
+    ? readEntry(effects, field, { ...override, limits: pinned.limits })
+    : entry;
+}
+
+function readEntry(
+  effects: OverrideEffects,
+  field: FieldName,
+  options: OverrideOptions,
+  next?: TableEntry,
+): TableEntry {
+  const untilUs = readOverride(field, options);
+  const hasLimits = !options.blocked && !options.unlimited;
+  const effect = hasLimits ? effects.getOrCompile(field, options) : undefined;
+  return { options: frozenCopy(options), untilUs, effect, next, isOption: false };
+}
+
+/** The caller may change its object later. A frozen one needs no copy, which matters with 100,000 of them. */
+function frozenCopy(override: OverrideOptions): OverrideOptions {
+  if (Object.isFrozen(override)) return override;
+
+  const limits = override.limits?.map((limit) => ({ ...limit }));
+  return Object.freeze({ ...override, ...(limits && { limits }) });
+}
+
+/** Returns an entry and its successors. */
+export function chainOf(entry: TableEntry | undefined): TableEntry[] {
+  return entry === undefined ? [] : [entry, ...chainOf(entry.next)];
+}
+
+/** Returns the first entry of a chain that has not ended. */
+export function currentOf(first: TableEntry | undefined, nowUs: number): TableEntry | undefined {
+  let entry = first;
+  while (entry !== undefined && nowUs >= entry.untilUs) entry = entry.next;
+  return entry;
+}
