@@ -19,9 +19,16 @@ export interface Algorithm<
    * @param written the options as the user wrote them, for messages.
    */
   compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
-  /** To store a limit: returns the values that decode() needs besides the limit's `rule`, such as a time zone. */
-  encode?(limit: Compiled): unknown[];
-  /** Restores a stored limit from its `rule` and from the values of encode(). */
+  /**
+   * A store saves each state together with its limit: the CommonValues, and the limit's `rule`, a string with the code
+   * of the algorithm and the numbers that shape a state, such as "fw,60000000". If decode() needs further values, such
+   * as a time zone, this returns them.
+   */
+  encode?(limit: Compiled): (string | number | undefined)[];
+  /**
+   * Restores a saved limit.
+   * @param encoded the values of encode(), as strings. An undefined value has become "", or is missing at the end.
+   */
   decode(common: CommonValues, rule: string, encoded: readonly string[]): Compiled;
   /**
    * Describes a limit for the script in Redis: the code of its Lua twin, such as "fw", and then the arguments of that
@@ -30,7 +37,7 @@ export interface Algorithm<
   toLua(limit: Compiled, span: { fromUs: number; untilUs: number }): unknown[];
 }
 
-/** The values that are stored for every limit. Its unit is stored elsewhere. */
+/** The values that are saved for every limit, ready to pass to `compile`. A saved limit has no unit of its own. */
 export type CommonValues = Pick<LimitBase, "limit" | "name" | "soft"> & { unit: undefined };
 
 /** Describes and checks the valid values of one option. */

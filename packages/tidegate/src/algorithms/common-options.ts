@@ -34,7 +34,7 @@ export const NAME: OptionRule<string | undefined> = {
 /** The id of a limit without a name: an optional unit, a slash and a period, such as "/1m" or "tokens/month". */
 const UNNAMED_ID = /^[\w.-]{0,64}\/([1-9]\d{0,15}(ms|[smhd])|month|year|concurrency)$/;
 
-/** The rule of `name`. If the value is an id such as "/1m", the limit gets that id, but no name. */
+/** The rule of `name`. An id such as "/1m" gives the limit no name; limitIdOf() reads it from the written options. */
 export const NAME_OR_ID: OptionRule<string | undefined> = {
   ...NAME,
   read(field, value) {

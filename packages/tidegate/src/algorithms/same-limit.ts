@@ -32,23 +32,37 @@ export interface ListChange {
 /** Whether the limit `old` of `change.before` has become the limit `next` of `change.after`. */
 export function isSameLimit(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
   if (old.id === next.id) return true;
+  if (!mayBePair(old, next, change)) return false;
+  return differsOnlyInName(old, next) || hasOneCandidate(old.unit, change);
+}
 
-  // A limit whose id is in both lists is paired with itself already.
-  const { before, after, isLenient = false } = change;
-  const isInBoth = ({ id }: LimitIdentity) => hasId(before, id) && hasId(after, id);
-  if (isInBoth(old) || isInBoth(next)) return false;
+/** Whether two limits with different ids can be one limit at all. */
+function mayBePair(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
+  if (isUnchanged(old, change) || isUnchanged(next, change)) return false;
   if (old.unit !== next.unit || old.isOwnRule || next.isOwnRule) return false;
 
   const isRenamed = hasName(old) && hasName(next);
-  if (isRenamed && !isLenient) return false;
+  return !isRenamed || change.isLenient === true;
+}
 
-  const differsOnlyInName = (hasName(old) || hasName(next)) && old.period === next.period;
-  if (differsOnlyInName) return true;
+function differsOnlyInName(old: LimitIdentity, next: LimitIdentity): boolean {
+  return (hasName(old) || hasName(next)) && old.period === next.period;
+}
 
-  // The period has changed. The two are still a pair if neither list has another candidate.
-  const isCandidate = (limit: LimitIdentity) =>
-    limit.unit === old.unit && !(isLenient && isInBoth(limit));
-  return before.filter(isCandidate).length === 1 && after.filter(isCandidate).length === 1;
+/** Whether each list has just one limit of a unit. A lenient comparison counts only the limits that have changed. */
+function hasOneCandidate(unit: string, change: ListChange): boolean {
+  return [change.before, change.after].every((list) => {
+    const ofUnit = list.filter((limit) => limit.unit === unit);
+    const candidates = change.isLenient
+      ? ofUnit.filter((limit) => !isUnchanged(limit, change))
+      : ofUnit;
+    return candidates.length === 1;
+  });
+}
+
+/** A limit whose id is in both lists is paired with itself already. */
+function isUnchanged({ id }: LimitIdentity, { before, after }: ListChange): boolean {
+  return hasId(before, id) && hasId(after, id);
 }
 
 /** Returns the limit that an earlier id has become; undefined if none fits, or several do. */

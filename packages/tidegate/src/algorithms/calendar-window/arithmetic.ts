@@ -4,13 +4,20 @@
 // It counts like a fixed window, so a burst on each side of midnight gets twice the limit. If the clock is stepped
 // back, no units become free, and no key is locked out beyond the end of the next window.
 //
-// Unlike a fixed window, it can be moved while a key uses it, as when a customer's billing day changes. Example: a key
-// has used 70 of 100 units in January. On 10 January, its months are moved to start on the 20th. The window from
-// 20 December to 20 January applies at once, but the 70 "earlier" units stay in use until their own end, 1 February.
+// Unlike a fixed window, it can be moved while a key uses it, as when a customer's billing day changes. The new window
+// applies at once. The units in use become "earlier" units: they still count, but return at the end of their old
+// window. Units taken afterwards are the window's "own". Example, with months that are moved to start on the 20th:
+//
+//   date                      window            own   earlier
+//   10 Jan, before the move   1 Jan to 1 Feb    70    0
+//   10 Jan, after the move    20 Dec to 20 Jan  0     70 until 1 Feb
+//   15 Jan, 5 more are taken  20 Dec to 20 Jan  5     70 until 1 Feb
+//   20 Jan                    20 Jan to 20 Feb  0     70 until 1 Feb
+//   1 Feb                     20 Jan to 20 Feb  0     0
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state/state.ts";
-import { countOf, giveCount, waitCount } from "../window-count.ts";
+import { countOf, giveCount, startOfCount, waitCount } from "../window-count.ts";
 import {
   type Calendar,
   type CalendarPeriod,
@@ -34,13 +41,13 @@ export interface CalendarWindowLimit extends LimitBase {
 // The state of a key, from numbers[at] on. The first two numbers are the counter of window-count.ts, which takes units.
 /** The start of the window. All instants are in microseconds. */
 const START = 0;
-/** All units in use, including the earlier ones. */
+/** All units in use: the own and the earlier ones. */
 const COUNT = 1;
 /** The end of the window. */
 const END = 2;
 /** The total of the window that ended last. It is 0 unless the limit has the option `keepPrevious`. */
 const PREVIOUS = 3;
-/** The units that were taken before the windows were moved, and their end. Usually both are 0. */
+/** The earlier units, and the instant at which they return. Usually both are 0. */
 const EARLIER = 4;
 const EARLIER_END = 5;
 export const CALENDAR_WIDTH = 6;
@@ -49,69 +56,54 @@ function read({ numbers, at }: State, slot: number): number {
   return numbers[at + slot]!;
 }
 
+function write({ numbers, at }: State, slot: number, value: number): void {
+  numbers[at + slot] = value;
+}
+
 export const calendarEndOf = (state: State) => read(state, END);
 export const previousTotalOf = (state: State) => read(state, PREVIOUS);
+const earlierUnitsOf = (state: State) => read(state, EARLIER);
+const earlierEndOf = (state: State) => read(state, EARLIER_END);
+const ownUnitsOf = (state: State) => countOf(state) - earlierUnitsOf(state);
 
 /** Brings the state to `now`: opens a new window if the stored one has ended, and drops earlier units at their end. */
 export function advanceCalendarWindow(limit: CalendarWindowLimit, state: State): void {
-  const { numbers, at, now } = state;
-  const earlier = numbers[at + EARLIER]!;
-  const end = numbers[at + END]!;
-  const taken = countOf(state) - earlier;
-
   // A window in use lasts until its stored end, even if a node with other time-zone data has computed that.
-  const isInUse = taken > 0 && now < end;
-  const isAhead = numbers[at + START]! > now;
-  if (!isInUse || isAhead) {
-    const current = limit.calendar.boundariesAround(now);
-    if (end <= now) {
-      const isKept = limit.keepsPrevious && end >= current[WINDOW_START]!;
-      numbers[at + PREVIOUS] = isKept ? taken : 0;
-      numbers[at + COUNT] = earlier;
-    }
-
-    // If the clock was stepped back over one boundary, the key stays in the next window, so nothing is allowed twice.
-    // From farther ahead, its count moves to the current window.
-    const staysAhead = isInUse && numbers[at + START] === current[WINDOW_END];
-    if (!staysAhead) setCalendarWindow(limit, state, now);
+  const isInUse = ownUnitsOf(state) > 0 && state.now < calendarEndOf(state);
+  if (!isInUse) {
+    openCurrentWindow(limit, state);
+  } else if (startOfCount(state) > state.now) {
+    followStepBack(limit, state);
   }
 
-  if (earlier > 0) advanceEarlier(limit, state);
+  if (earlierUnitsOf(state) > 0) advanceEarlier(limit, state);
 }
 
-function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
-  const { numbers, at, now } = state;
-  const earlierEnd = numbers[at + EARLIER_END]!;
-  if (earlierEnd <= now) {
-    if (keepsPrevious && earlierEnd > numbers[at + START]!) {
-      numbers[at + PREVIOUS] = numbers[at + EARLIER]!;
-    }
-    numbers[at + COUNT]! -= numbers[at + EARLIER]!;
-    clearEarlier(state);
-  } else if (earlierEnd > numbers[at + END]! + maxLengthUs(state)) {
-    // So distant an end means that the clock was stepped back. The units stay in COUNT, and end with this window.
-    clearEarlier(state);
-  }
+function openCurrentWindow(limit: CalendarWindowLimit, state: State): void {
+  const oldEnd = calendarEndOf(state);
+  setCalendarWindow(limit, state, state.now);
+  if (oldEnd > state.now) return;
+
+  // The old window has ended. Its total is the previous one, unless a whole unused window lies in between.
+  const isKept = limit.keepsPrevious && oldEnd >= startOfCount(state);
+  write(state, PREVIOUS, isKept ? ownUnitsOf(state) : 0);
+  write(state, COUNT, earlierUnitsOf(state));
 }
 
-function clearEarlier({ numbers, at }: State): void {
-  numbers[at + EARLIER] = 0;
-  numbers[at + EARLIER_END] = 0;
-}
-
-/** No window is a quarter longer than the one before or after it. */
-const MAX_LENGTH_RATIO = 1.25;
-
-/** Returns an upper bound for the length of the windows next to the stored one. */
-function maxLengthUs({ numbers, at }: State): number {
-  return MAX_LENGTH_RATIO * (numbers[at + END]! - numbers[at + START]!);
+/**
+ * If the clock was stepped back over one boundary, the key stays in the next window, so nothing is allowed twice. From
+ * farther ahead, its count moves to the current window.
+ */
+function followStepBack(limit: CalendarWindowLimit, state: State): void {
+  const nextStart = limit.calendar.boundariesAround(state.now)[WINDOW_END];
+  if (startOfCount(state) !== nextStart) setCalendarWindow(limit, state, state.now);
 }
 
 /** Moves the count to the window that contains `instant`. */
 export function setCalendarWindow(limit: CalendarWindowLimit, state: State, instant: number): void {
   const boundaries = limit.calendar.boundariesAround(instant);
-  state.numbers[state.at + START] = boundaries[WINDOW_START]!;
-  state.numbers[state.at + END] = boundaries[WINDOW_END]!;
+  write(state, START, boundaries[WINDOW_START]!);
+  write(state, END, boundaries[WINDOW_END]!);
 }
 
 /** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
@@ -127,19 +119,18 @@ export function resetAfterCalendarWindow(state: State): number {
 
 /** Returns the instant by which `units` of those in use have returned. */
 function returnedAt(state: State, units: number): number {
-  const end = read(state, END);
-  const earlier = read(state, EARLIER);
-  if (earlier === 0) return end;
+  const end = calendarEndOf(state);
+  if (earlierUnitsOf(state) === 0) return end;
 
   // There are two groups of units. The one that ends first may be enough.
-  const earlierEnd = read(state, EARLIER_END);
-  if (earlierEnd < end) return units <= earlier ? earlierEnd : end;
-  return units <= countOf(state) - earlier ? end : earlierEnd;
+  const earlierEnd = earlierEndOf(state);
+  if (earlierEnd < end) return units <= earlierUnitsOf(state) ? earlierEnd : end;
+  return units <= ownUnitsOf(state) ? end : earlierEnd;
 }
 
 /**
  * Gives `units` back to the window in which they were taken.
- * @param mark an instant in that window. It is negative if the windows have been moved since; see movedMark().
+ * @param mark an instant in that window, usually its start, or the result of movedMark().
  */
 export function giveCalendarWindow(
   limit: LimitBase,
@@ -147,85 +138,43 @@ export function giveCalendarWindow(
   units: number,
   mark: number,
 ): void {
-  const { numbers, at } = state;
-  const takenAt = Math.abs(mark);
-  const beforeStartUs = numbers[at + START]! - takenAt;
-  const earlier = numbers[at + EARLIER]!;
-
-  const isFromMovedWindow = mark < 0 && beforeStartUs !== 0;
-  const areEarlierUnits =
-    isFromMovedWindow && earlier > 0 && numbers[at + EARLIER_END]! - takenAt < maxLengthUs(state);
-  if (areEarlierUnits) {
-    const given = Math.min(units, earlier);
-    numbers[at + COUNT]! -= given;
-    numbers[at + EARLIER]! -= given;
-  } else {
-    giveCount(state, units, takenAt);
-    // The earlier units are a part of the count, so they cannot exceed it.
-    if (earlier > countOf(state)) {
-      numbers[at + EARLIER] = countOf(state);
-    }
-    const isFromPreviousWindow = beforeStartUs > 0 && beforeStartUs < maxLengthUs(state);
-    if (limit.keepsPrevious && isFromPreviousWindow) {
-      numbers[at + PREVIOUS] = Math.max(numbers[at + PREVIOUS]! - units, 0);
-    }
+  if (isMarkOfEarlier(state, mark)) {
+    removeEarlier(state, Math.min(units, earlierUnitsOf(state)));
+    return;
   }
 
-  if (earlier > 0 && numbers[at + EARLIER] === 0) {
-    numbers[at + EARLIER_END] = 0;
+  const takenAt = instantOfMark(mark);
+  giveCount(state, units, takenAt);
+  // The earlier units are a part of the count, so they cannot exceed it.
+  if (earlierUnitsOf(state) > countOf(state)) setEarlierUnits(state, countOf(state));
+
+  const start = startOfCount(state);
+  const isFromPreviousWindow = takenAt < start && isWithinOneWindow(state, takenAt, start);
+  if (limit.keepsPrevious && isFromPreviousWindow) {
+    write(state, PREVIOUS, Math.max(previousTotalOf(state) - units, 0));
   }
 }
 
-/** Flags a mark: its units were taken before the windows were moved. A receipt has only one number for each limit. */
-export function movedMark(mark: number): number {
-  return -mark;
+/** Whether one window can last from the instant `from` to `until`. */
+function isWithinOneWindow(state: State, from: number, until: number): boolean {
+  return until - from < maxLengthUs(state);
 }
 
 /**
- * Moves a key to the windows of `limit`, which start on another day or at another time. The units in use become earlier
- * units, unless they end with the new window. If there are earlier units already, both groups get the later end.
+ * A state has the boundaries of only one window, so the length of its neighbours is estimated. None is a quarter
+ * longer: 31 days follow on 28, or 25 hours on 24. But any two windows together are longer than that.
  */
-export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): void {
-  advanceCalendarWindow(limit, state);
+const MAX_LENGTH_RATIO = 1.25;
 
-  const { numbers, at, now } = state;
-  const earlier = numbers[at + EARLIER]!;
-  const groups = [
-    { units: countOf(state) - earlier, until: numbers[at + END]! },
-    { units: earlier, until: numbers[at + EARLIER_END]! },
-  ];
-
-  setCalendarWindow(limit, state, now);
-  const others = groups.filter(({ units, until }) => units > 0 && until !== numbers[at + END]);
-  numbers[at + EARLIER] = others.reduce((sum, { units }) => sum + units, 0);
-  numbers[at + EARLIER_END] = Math.max(0, ...others.map(({ until }) => until));
-}
-
-/**
- * Adds the units of `other` to a state. All three states must be advanced.
- * @param known an earlier version of `other`, whose units the state has already.
- */
-export function addCalendarWindow({ numbers, at }: State, other: State, known: State): void {
-  for (const slot of [COUNT, PREVIOUS, EARLIER]) {
-    numbers[at + slot]! += Math.max(0, read(other, slot) - read(known, slot));
-  }
-  numbers[at + EARLIER_END] = Math.max(numbers[at + EARLIER_END]!, read(other, EARLIER_END));
-}
-
-/** Converts a peer's state to a clock that is `us` ahead. The caller has moved its start, and this moves the ends. */
-export function shiftCalendarWindow(limit: CalendarWindowLimit, state: State, us: number): void {
-  setCalendarWindow(limit, state, read(state, START));
-  if (read(state, EARLIER) > 0) {
-    state.numbers[state.at + EARLIER_END]! += us;
-  }
+function maxLengthUs(state: State): number {
+  return MAX_LENGTH_RATIO * (calendarEndOf(state) - startOfCount(state));
 }
 
 /** Returns the units in use at `now`. The state need not be advanced. */
 export function lastingCalendarWindow(state: State): number {
-  const earlier = read(state, EARLIER);
-  const lastingTaken = state.now < read(state, END) ? countOf(state) - earlier : 0;
-  const lastingEarlier = state.now < read(state, EARLIER_END) ? earlier : 0;
-  return lastingTaken + lastingEarlier;
+  const own = state.now < calendarEndOf(state) ? ownUnitsOf(state) : 0;
+  const earlier = state.now < earlierEndOf(state) ? earlierUnitsOf(state) : 0;
+  return own + earlier;
 }
 
 /**
@@ -233,14 +182,8 @@ export function lastingCalendarWindow(state: State): number {
  * they may yet become the previous total.
  */
 export function clearCalendarWindow(state: State): void {
-  const { numbers, at, now } = state;
-  if (now < numbers[at + EARLIER_END]!) {
-    numbers[at + COUNT]! -= numbers[at + EARLIER]!;
-    clearEarlier(state);
-  }
-  if (now < numbers[at + END]!) {
-    numbers[at + COUNT] = numbers[at + EARLIER]!;
-  }
+  if (state.now < earlierEndOf(state)) removeEarlier(state, earlierUnitsOf(state));
+  if (state.now < calendarEndOf(state)) write(state, COUNT, earlierUnitsOf(state));
 }
 
 /** Returns the microseconds for which a store must keep a state for the sake of `keepPrevious`; at most 0 if none. */
@@ -254,5 +197,87 @@ export function keptForPrevious(
   if (limit.keepsPrevious && countOf(state) > 0) {
     return resetAfterCalendarWindow(state) + maxLengthUs(state);
   }
-  return read(state, PREVIOUS) > 0 ? read(state, END) - state.now : 0;
+  return previousTotalOf(state) > 0 ? calendarEndOf(state) - state.now : 0;
+}
+
+/**
+ * Adds the units of `other` to a state. All three states must be advanced.
+ * @param known an earlier version of `other`, whose units the state has already.
+ */
+export function addCalendarWindow(state: State, other: State, known: State): void {
+  for (const slot of [COUNT, PREVIOUS, EARLIER]) {
+    const growth = Math.max(0, read(other, slot) - read(known, slot));
+    write(state, slot, read(state, slot) + growth);
+  }
+  write(state, EARLIER_END, Math.max(earlierEndOf(state), earlierEndOf(other)));
+}
+
+/** Converts a peer's state to a clock that is `us` ahead. The caller has moved its start, and this moves the ends. */
+export function shiftCalendarWindow(limit: CalendarWindowLimit, state: State, us: number): void {
+  setCalendarWindow(limit, state, startOfCount(state));
+  if (earlierUnitsOf(state) > 0) write(state, EARLIER_END, earlierEndOf(state) + us);
+}
+
+// The rest applies only to a key whose windows are moved.
+
+/**
+ * Moves a key to the windows of `limit`, which start on another day or at another time. The units in use become earlier
+ * units, unless they end with the new window. If there are earlier units already, both groups get the later end.
+ */
+export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): void {
+  advanceCalendarWindow(limit, state);
+  const groups = [
+    { units: ownUnitsOf(state), until: calendarEndOf(state) },
+    { units: earlierUnitsOf(state), until: earlierEndOf(state) },
+  ];
+
+  setCalendarWindow(limit, state, state.now);
+  const earlier = groups.filter(({ units, until }) => units > 0 && until !== calendarEndOf(state));
+  const earlierUnits = earlier.reduce((sum, { units }) => sum + units, 0);
+  write(state, EARLIER, earlierUnits);
+  write(state, EARLIER_END, Math.max(0, ...earlier.map(({ until }) => until)));
+}
+
+function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
+  const earlierEnd = earlierEndOf(state);
+  if (earlierEnd <= state.now) {
+    const hasEndedLast = earlierEnd > startOfCount(state);
+    if (keepsPrevious && hasEndedLast) write(state, PREVIOUS, earlierUnitsOf(state));
+    removeEarlier(state, earlierUnitsOf(state));
+  } else if (earlierEnd > calendarEndOf(state) + maxLengthUs(state)) {
+    // So distant an end means that the clock was stepped back. The units stay in the count, as the window's own.
+    setEarlierUnits(state, 0);
+  }
+}
+
+/** Frees some of the earlier units. */
+function removeEarlier(state: State, units: number): void {
+  write(state, COUNT, countOf(state) - units);
+  setEarlierUnits(state, earlierUnitsOf(state) - units);
+}
+
+/** Sets how many units of the count are earlier ones. */
+function setEarlierUnits(state: State, units: number): void {
+  write(state, EARLIER, units);
+  if (units === 0) write(state, EARLIER_END, 0);
+}
+
+/**
+ * Flags the mark of units that were taken before the windows were moved. A receipt has only one number for each limit,
+ * so the flag is its sign.
+ */
+export function movedMark(mark: number): number {
+  return -mark;
+}
+
+const isMovedMark = (mark: number) => mark < 0;
+const instantOfMark = (mark: number) => Math.abs(mark);
+
+/** Whether the units of a mark are among the earlier ones. */
+function isMarkOfEarlier(state: State, mark: number): boolean {
+  if (!isMovedMark(mark) || earlierUnitsOf(state) <= 0) return false;
+
+  // If the windows were moved back, the units are the window's own again. If they are very old, they have returned.
+  const takenAt = instantOfMark(mark);
+  return takenAt !== startOfCount(state) && isWithinOneWindow(state, takenAt, earlierEndOf(state));
 }

@@ -91,8 +91,7 @@ export const CALENDAR_WINDOW = defineAlgorithm({
   decode(common, rule, [timeZone = "UTC", day, startsAt]): CalendarWindowLimit {
     const per = rule.split(",")[1] as CalendarPeriod;
     const keepPrevious = rule.startsWith(CODE_WITH_PREVIOUS);
-    // All stored values are strings, but a day of the month must be a number again.
-    const startsOn = Number(day) || day || undefined;
+    const startsOn = decodeDay(day);
     return this.compile({ ...common, per, timeZone, startsOn, startsAt, keepPrevious }, {});
   },
   toLua({ limit, calendar, keepsPrevious }, { fromUs, untilUs }) {
@@ -149,6 +148,12 @@ function encodeStart(timeZone: string, startsOn?: CalendarStart, startsAt?: stri
   return parts.join("/").replaceAll(":", "");
 }
 
+/** All stored values are strings, but a day of the month must be a number again. The usual day is left out. */
+function decodeDay(stored = ""): string | number | undefined {
+  if (stored === "") return undefined;
+  return /^\d+$/.test(stored) ? Number(stored) : stored;
+}
+
 function readTimeZone(field: FieldName, value: unknown = "UTC"): string {
   if (isTimeZone(value)) return value;
   throw optionError(field, 'a time zone such as "Europe/Berlin", "UTC" or "UTC+05:30"', value);
@@ -162,8 +167,9 @@ function readStartsAt(field: FieldName, value: unknown = "00:00"): string | unde
     throw optionError(field, 'a time of day such as "14:30" or "14:30:05"', value);
   }
 
-  const isMidnight = !/[1-9]/.test(value);
-  return isMidnight ? undefined : value.replace(/(:..):00/, "$1");
+  const [hours, minutes, seconds = "00"] = value.split(":");
+  const shortest = seconds === "00" ? `${hours}:${minutes}` : value;
+  return shortest === "00:00" ? undefined : shortest;
 }
 
 /** Checks the first day of calendar windows. Returns undefined for the usual one. */
@@ -177,11 +183,20 @@ function readStartsOn(period: CalendarPeriod, value: unknown): CalendarStart | u
     case "month":
       return validateNumber("startsOn", value, { min: 1, max: 31, whole: true });
     case "year":
-      if (typeof value === "string" && DAY_OF_YEAR.test(value)) return value;
+      if (typeof value === "string" && isDayOfYear(value)) return value;
       throw optionError("startsOn", 'month and day of each year, such as "04-01"', value);
   }
 }
 
-/** Month and day. February has 28 days, because each year must have the day. */
-const DAY_OF_YEAR =
-  /^(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)$/;
+/** February has 28 days, because each year must have the day. */
+const DAYS_BY_MONTH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+
+/** Whether a string is a month and a day, such as "04-01". */
+function isDayOfYear(value: string): boolean {
+  const match = /^(\d\d)-(\d\d)$/.exec(value);
+  if (match === null) return false;
+
+  const daysInMonth = DAYS_BY_MONTH[Number(match[1]) - 1] ?? 0;
+  const day = Number(match[2]);
+  return day >= 1 && day <= daysInMonth;
+}

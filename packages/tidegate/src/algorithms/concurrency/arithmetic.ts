@@ -24,6 +24,7 @@ const FIRST_EXPIRY = 1;
 const LAST_EXPIRY = 2;
 /** The longest ttl granted since the key last had no permit. The ttl of the limit may have changed meanwhile. */
 const LONGEST_TTL = 3;
+export const CONCURRENCY_WIDTH = 4;
 
 export function heldUnitsOf({ numbers, at }: State): number {
   return numbers[at + HELD]!;

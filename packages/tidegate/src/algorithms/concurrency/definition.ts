@@ -4,7 +4,7 @@
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { NAME, NAME_OR_ID, type NamedOptions } from "../common-options.ts";
 import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
-import type { ConcurrencyLimit } from "./arithmetic.ts";
+import { CONCURRENCY_WIDTH, type ConcurrencyLimit } from "./arithmetic.ts";
 
 /** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
 export interface ConcurrencyOptions<Unit extends string = string> extends NamedOptions<Unit> {
@@ -27,7 +27,15 @@ export const CONCURRENCY = defineAlgorithm({
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     // The rule names the format of a stored state. Each permit has its own expiry, so a new ttl needs no conversion.
-    return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
+    return {
+      algorithm: "concurrency",
+      limit,
+      windowUs,
+      soft: false,
+      name,
+      rule: "cc",
+      width: CONCURRENCY_WIDTH,
+    };
   },
   // The ttl is not in the rule, so it is stored beside it.
   encode: ({ windowUs }) => [windowUs],

@@ -22,6 +22,7 @@ export interface FixedWindowLimit extends LimitBase {
 const START = 0;
 /** The units taken in it. */
 const COUNT = 1;
+export const FIXED_WINDOW_WIDTH = 2;
 
 /** Brings the state to `now`, and returns the microseconds until `cost` units are available. If 0, it takes them. */
 export function decideFixedWindow(limit: FixedWindowLimit, state: State, cost: number): number {

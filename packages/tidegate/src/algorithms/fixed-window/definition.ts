@@ -4,7 +4,7 @@
 import { validateWord } from "../../options/options.ts";
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
-import type { FixedWindowLimit } from "./arithmetic.ts";
+import { FIXED_WINDOW_WIDTH, type FixedWindowLimit } from "./arithmetic.ts";
 
 /** Options of fixedWindow(). */
 export interface FixedWindowOptions<Unit extends string = string> extends WindowOptions<Unit> {
@@ -31,7 +31,16 @@ export const FIXED_WINDOW = defineAlgorithm({
   compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
     // The rule names the format of a stored state. A third field marks windows that start with the first request.
     const rule = start === "first-request" ? `fw,${windowUs},1` : `fw,${windowUs}`;
-    return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, start };
+    return {
+      algorithm: "fixed-window",
+      limit,
+      windowUs,
+      soft,
+      name,
+      rule,
+      width: FIXED_WINDOW_WIDTH,
+      start,
+    };
   },
   decode(common, rule): FixedWindowLimit {
     const [, window, onRequest] = rule.split(",");

@@ -15,7 +15,7 @@
 // Sources: ITU-T I.371 annex A; Turner, "New directions in communications" (1986).
 
 import type { State } from "../state/state.ts";
-import { fullAtOf, refillPart, refillUs, restOf } from "../token-bucket/arithmetic.ts";
+import { fullAtOf, refillRest, refillUs, restOf } from "../token-bucket/arithmetic.ts";
 import type { BucketLimit } from "../token-bucket/bucket-limit.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
@@ -30,7 +30,7 @@ export interface LeakyBucketLimit extends BucketLimit {
  */
 export function delayLeakyBucket(limit: LeakyBucketLimit, state: State, taken: number): number {
   const turnAt = fullAtOf(state) - refillUs(limit, taken);
-  const roundUpUs = restOf(limit, state) > refillPart(limit, taken) ? 1 : 0;
+  const roundUpUs = restOf(limit, state) > refillRest(limit, taken) ? 1 : 0;
   return Math.max(turnAt - state.now + roundUpUs, 0);
 }
 

@@ -32,6 +32,7 @@ const START = 0;
 const COUNT = 1;
 /** The units taken in the window before it. */
 const PREVIOUS = 2;
+export const SLIDING_WINDOW_WIDTH = 3;
 
 /** Brings the state to `now`: if the current window has ended, it becomes the previous one. */
 export function advanceSlidingWindow(limit: SlidingWindowLimit, { numbers, at, now }: State): void {

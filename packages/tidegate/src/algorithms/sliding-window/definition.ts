@@ -3,7 +3,7 @@
 
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
-import type { SlidingWindowLimit } from "./arithmetic.ts";
+import { SLIDING_WINDOW_WIDTH, type SlidingWindowLimit } from "./arithmetic.ts";
 
 export const SLIDING_WINDOW = defineAlgorithm({
   additive: true,
@@ -11,7 +11,15 @@ export const SLIDING_WINDOW = defineAlgorithm({
   compile({ limit, window: windowUs, name, soft }): SlidingWindowLimit {
     // The rule names the format of a stored state. It leaves out `limit`, so a new limit needs no conversion.
     const rule = `sw,${windowUs}`;
-    return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
+    return {
+      algorithm: "sliding-window",
+      limit,
+      windowUs,
+      soft,
+      name,
+      rule,
+      width: SLIDING_WINDOW_WIDTH,
+    };
   },
   decode(common, rule): SlidingWindowLimit {
     const [, windowUs] = rule.split(",");

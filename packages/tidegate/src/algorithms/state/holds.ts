@@ -8,19 +8,21 @@ import { type CompiledLimit, isPermits } from "../dispatch.ts";
 import { startOfCount } from "../window-count.ts";
 import { mapLimits, type State } from "./state.ts";
 
-/** All instants are in microseconds. */
+/** The units of all reservations that share a hold. Instants are in microseconds. */
 export interface KeyHold {
   /** The number of units. */
   readonly held: number;
-  /** The start of the period in which the units were taken; see latestStart(). */
+  /** The start of the period in which they were taken, from latestStart(). Holds of different periods stay apart. */
   readonly at: number;
-  /** The instant from which the units count as spent. */
+  /** The end of the hold. If a reservation is still unsettled then, its units count as spent. */
   readonly until: number;
 }
 
-/** Adds the units of a reservation to its hold, or removes them if `held` is negative. */
-export interface HoldChange extends Pick<KeyHold, "at" | "held"> {
-  /** The end of the reservation, and its length. */
+/** One reservation joins its hold, or leaves it. */
+export interface HoldChange extends Pick<KeyHold, "at"> {
+  /** The units to add to the hold: the cost of the reservation if it joins, and the negated cost if it leaves. */
+  readonly held: number;
+  /** The end of the reservation, and its length. Its hold lasts until the next multiple of that length. */
   readonly ends: number;
   readonly ttlUs: number;
 }
@@ -36,18 +38,20 @@ export function changeHolds(holds: readonly KeyHold[], change: HoldChange, now: 
   const { at } = change;
   const until = roundUp(change.ends, change.ttlUs);
 
+  // Take out the reservation's own hold, and put it back with its new total.
   const changed: KeyHold[] = [];
-  let { held } = change;
+  let total = change.held;
   for (const hold of holds) {
-    if (hold.at === at && hold.until === until) {
-      held += hold.held;
+    const isOwnHold = hold.at === at && hold.until === until;
+    if (isOwnHold) {
+      total += hold.held;
     } else if (hold.until > now) {
       changed.push(hold);
     }
   }
 
-  if (held > 0 && changed.length < MAX_HOLDS) {
-    changed.push({ held, at, until });
+  if (total > 0 && changed.length < MAX_HOLDS) {
+    changed.push({ held: total, at, until });
   }
   return changed;
 }

@@ -8,7 +8,10 @@ import { type ClockStep, followClock } from "../clock-step.ts";
 import { type CompiledLimit, isPermits, lasting, resetAfterUs } from "../dispatch.ts";
 import type { State } from "./state.ts";
 
-/** Immutable: a key gets new metadata instead. All instants are in microseconds. */
+/**
+ * A key gets new metadata for each change. Only the state inside an inactive count is changed in place, as when a
+ * permit is released. All instants are in microseconds.
+ */
 export interface KeyMetadata {
   /** The plan or limits that the last charge has chosen, as in Policy.choice; "" if it has chosen none. */
   readonly choice: string;
@@ -38,8 +41,14 @@ export interface MergedCount {
   readonly until: number;
 }
 
-const NO_BLOCK = { blockedUntil: 0, blockUs: 0 };
-const NO_COUNTS = { inactive: [], merged: { units: 0, from: 0, until: 0 }, inactiveUntil: 0 };
+/** In place of an instant, if there is no block or no count. */
+const NO_INSTANT = 0;
+const NO_BLOCK = { blockedUntil: NO_INSTANT, blockUs: 0 };
+const NO_COUNTS = {
+  inactive: [],
+  merged: { units: 0, from: NO_INSTANT, until: NO_INSTANT },
+  inactiveUntil: NO_INSTANT,
+};
 export const NO_METADATA: KeyMetadata = { choice: "", ...NO_BLOCK, ...NO_COUNTS };
 
 /** Sizes in memory, in bytes, as measured: of metadata without its choice, and of an inactive count with its limit. */
@@ -61,15 +70,23 @@ export function blockedFor(keyState: State): number {
 
 /** Returns the metadata without an expired block or expired counts; the same object if nothing has changed. */
 export function advanceMetadata(metadata: KeyMetadata, now: number): KeyMetadata {
-  const { blockedUntil, blockUs, inactiveUntil } = metadata;
-  const haveCountsExpired = inactiveUntil > 0 && inactiveUntil <= now;
-  const advanced = haveCountsExpired ? { ...metadata, ...NO_COUNTS } : metadata;
+  return advanceBlock(advanceInactive(metadata, now), now);
+}
 
-  const hasBlockEnded = blockedUntil > 0 && blockedUntil <= now;
-  if (hasBlockEnded) return { ...advanced, ...NO_BLOCK };
+function advanceInactive(metadata: KeyMetadata, now: number): KeyMetadata {
+  return hasPassed(metadata.inactiveUntil, now) ? { ...metadata, ...NO_COUNTS } : metadata;
+}
+
+function advanceBlock(metadata: KeyMetadata, now: number): KeyMetadata {
+  const { blockedUntil, blockUs } = metadata;
+  if (hasPassed(blockedUntil, now)) return { ...metadata, ...NO_BLOCK };
 
   const isClockSteppedBack = blockedUntil > now + blockUs;
-  return isClockSteppedBack ? { ...advanced, blockedUntil: now + blockUs } : advanced;
+  return isClockSteppedBack ? { ...metadata, blockedUntil: now + blockUs } : metadata;
+}
+
+function hasPassed(instant: number, now: number): boolean {
+  return instant > NO_INSTANT && instant <= now;
 }
 
 /** Returns the metadata after a step of the wall clock. The numbers of its inactive counts are changed in place. */
@@ -93,9 +110,8 @@ export function followClockMetadata(metadata: KeyMetadata, step: ClockStep): Key
   };
 }
 
-/** Moves an instant, except for 0, which stands for none. */
 function shift(instant: number, us: number): number {
-  return instant === 0 ? 0 : instant + us;
+  return instant === NO_INSTANT ? NO_INSTANT : instant + us;
 }
 
 /** Whether the metadata may still deny a request, so that a full store must not delete its key. */

@@ -16,6 +16,7 @@ export interface BucketLimit extends LimitBase {
   readonly units: number;
   /** One unit returns every wholeUs + partUs / units microseconds. */
   readonly wholeUs: number;
+  /** The "rest" of that time, in 1 / `units` of a microsecond. It is 0 only if `units` is 1. */
   readonly partUs: number;
   /** The most units that a key can have in use, debt included: the capacity, or more if the arithmetic stays exact. */
   readonly unitsMax: number;

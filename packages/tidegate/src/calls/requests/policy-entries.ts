@@ -1,7 +1,6 @@
 // The policies of a limiter, by name. Requests look up their limits here, and setPolicy(), overrides and grants edit
 // them at run time. An "entry" is a compiled policy with its store; policy-entry.ts shows the forms of a policy.
 
-import { inheritOverrides } from "../../policy/overrides/inherit-overrides.ts";
 import { TidegateError } from "../../errors.ts";
 import type {
   Cost,
@@ -17,6 +16,7 @@ import { type CompiledPolicy, compilePolicy } from "../../policy/compile-policy.
 import { validateCoordination } from "../../policy/coordination-rules.ts";
 import { type GrantName, GrantTable } from "../../policy/grants/grant-table.ts";
 import type { Grant } from "../../policy/grants/granted-window.ts";
+import { inheritOverrides } from "../../policy/overrides/inherit-overrides.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
 import { limitSetsOf } from "../../policy/plans.ts";
 import {

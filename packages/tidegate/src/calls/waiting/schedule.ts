@@ -16,9 +16,17 @@ import type {
   Work,
 } from "../../limiter.ts";
 import { isZeroDuration } from "../../options/duration.ts";
-import type { ReserveHints } from "../../policy/hints.ts";
-import { isList, requestError, requestsOf, toRequestList, validateCost, validateRequest, validateRequests } from "../../policy/request.ts";
 import { validateCallOptions } from "../../policy/call-options.ts";
+import type { ReserveHints } from "../../policy/hints.ts";
+import {
+  isList,
+  requestError,
+  requestsOf,
+  toRequestList,
+  validateCost,
+  validateRequest,
+  validateRequests,
+} from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
