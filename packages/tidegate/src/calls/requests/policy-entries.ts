@@ -178,7 +178,7 @@ export class PolicyEntries {
 
     this.#activation.retire(entry);
     this.#entries.delete(name);
-    this.#generation += 1;
+    this.#announceEdit();
   }
 
   /**

@@ -167,6 +167,19 @@ test("a permit that another node releases is found within a second", async () =>
   assert.equal(log.length, 1);
 });
 
+test("a job rejects at once if the policy for which it waits is deleted", async () => {
+  const { limiter } = createTestLimiter(POLICIES);
+  const request = { policy: "hour", key: "k" };
+  await limiter.check(request);
+  const codes: string[] = [];
+  limiter.schedule(request).catch(({ code }) => codes.push(code));
+  await settled();
+
+  limiter.deletePolicy("hour");
+  await settled();
+  assert.deepEqual(codes, ["UNKNOWN_POLICY"]);
+});
+
 test("only the head of a wait queue asks the store", async () => {
   const { timer, store, log, schedule } = create({ isShared: true });
   schedule("x".repeat(1_000), { policy: "hour", key: "k" });
