@@ -9,10 +9,13 @@ import type { ReserveHints } from "../../policy/hints.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { denies } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
-import { buildListDecision, lacksPermit } from "../lists/list-decision.ts";
+import type { CallContext } from "../call-context.ts";
+import { buildListDecision, lacksPermit, reportDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { type Attempt, conclude, createAttempt, deferBlocks, hold, readTerms } from "./attempt.ts";
-import { buildEmptyReservation, copyRequests } from "./build-reservation.ts";
+import { buildEmptyReservation, buildReservation, copyRequests } from "./build-reservation.ts";
+import { holdsNothing } from "./holdings.ts";
+import { settle } from "./settlements.ts";
 
 export function reserveProvisionally(
   attempt: Attempt,
@@ -35,11 +38,31 @@ export function reserveProvisionally(
   });
 }
 
-/** Repeats a denied attempt with `blockFor` in force. */
+/** Repeats a denied attempt with `blockFor` in force. It needs a new id, or the store would only replay the denial. */
 function decideAgain(first: Attempt, hints: ReserveHints): Awaitable<Reservation> {
-  const second = createAttempt(recreateParts(first.list, hints), first.options);
+  const list = recreateParts(first.list, hints);
+  const second = createAttempt(list, { ttl: first.options?.ttl });
   const terms = readTerms(second);
-  return andThen(hold(second, terms), (outcomes) => conclude(second, terms, outcomes));
+
+  return andThen(hold(second, terms), (outcomes) => {
+    if (first.idSource === "limiter") return conclude(second, terms, outcomes);
+
+    const decision = buildListDecision(list);
+    if (!decision.allowed) return buildEmptyReservation(list, reportDecision(list), first.id);
+
+    // The limit has got room meanwhile. But if our answer is lost, the caller knows only its own id, and could never
+    // end this reservation. So we give it back, and the first denial stands.
+    release(list.context, buildReservation(list, decision, terms, outcomes));
+    return buildEmptyReservation(first.list, reportDecision(first.list), first.id);
+  });
+}
+
+/** Nobody awaits the release, so its errors are dropped. The reservation then expires by itself. */
+function release(context: CallContext, reservation: Reservation): void {
+  if (holdsNothing(reservation)) return;
+
+  const settled = context.calls.run("settle", undefined, () => settle(context, reservation, 0));
+  settled.catch(() => undefined);
 }
 
 function lacksOnlyPermits(parts: readonly CallPart[]): boolean {
