@@ -70,6 +70,13 @@ export function openPolicies(
   return { entries, pingStores, detachStores };
 }
 
+/**
+ * Returns a function that chooses the store for a coordination. The first rule that fits applies:
+ *
+ * 1. "central" uses a store that `internal` has passed for it.
+ * 2. "local" counts in memory. So does every coordination in a test, which has a manual clock and no store.
+ * 3. "gossip" uses the option `gossip`, and "central" and "hybrid" use the shared store.
+ */
 export function createStoreOpener(
   settings: LimiterSettings,
   ports: Omit<StoreContext, "expectedNodes">,

@@ -1,5 +1,5 @@
 // Tells from a reservation what the store holds for it. A limiter keeps nothing about its reservations, so their two
-// public ttls are the only evidence, and only this file interprets them:
+// public ttls are the only evidence:
 //
 //   the store holds            ttlMs              permitTtlMs
 //   nothing                    0                  0

@@ -75,6 +75,7 @@ export function scheduleSoon(
   const schedule: HintedSchedule = limiter.schedule.bind(limiter);
 
   return awaitPermit(limiter, requests, (hints, stopWaiting) => {
+    // The answer of schedule() comes only after the work, so the wait must be ended here.
     const run: Work<unknown> = (reservation, workSignal) => {
       stopWaiting?.();
       return work(reservation, workSignal);
