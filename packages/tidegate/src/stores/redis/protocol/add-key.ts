@@ -54,9 +54,14 @@ interface Marker {
   readonly mergedUnits?: number;
 }
 
-/** The key in memory. Its counts are those of its limits, and then the inactive ones of limits that it had earlier. */
-interface SourceKey {
-  readonly counts: readonly LimitCount[];
+/** The counts of a key's present limits, and those of the limits that it had earlier. */
+interface KeyCounts {
+  readonly present: readonly LimitCount[];
+  readonly inactive: readonly LimitCount[];
+}
+
+/** The key in memory. */
+interface SourceKey extends KeyCounts {
   readonly metadata: KeyMetadata;
 }
 
@@ -81,10 +86,10 @@ export async function addKey(
   { name, limits, state }: AddedKey,
 ): Promise<AddOutcome> {
   const metadata = metadataOf(state);
-  const counts = [...countsOf(limits, state), ...metadata.inactive];
-  const sourceKey = { counts, metadata };
+  const sourceKey = { present: countsOf(limits, state), inactive: metadata.inactive, metadata };
+  const counts = allOf(sourceKey);
   const endUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...endsOf(counts));
-  const newMarker = JSON.stringify(createMarker(sourceKey, source.version));
+  const newMarker = JSON.stringify(createMarker(counts, metadata, source.version));
 
   const logIds = counts.filter(isLog).map(({ id }) => id);
   const keys = [name, `${name}:from:${source.id}`, ...logIds.map((id) => `${name}:${id}`)];
@@ -111,7 +116,11 @@ export async function addKey(
   throw new Error(`requests keep changing ${name}; stop the services for a moment`);
 }
 
-function createMarker({ counts, metadata }: SourceKey, version: number): Marker {
+function createMarker(
+  counts: readonly LimitCount[],
+  metadata: KeyMetadata,
+  version: number,
+): Marker {
   const countsById = counts.map((count) => {
     const log = isLog(count) ? encodeLog(count) : undefined;
     return [count.id, { numbers: [...count.numbers], log }] as const;
@@ -141,36 +150,41 @@ function decodeTarget(reply: unknown, logIds: readonly string[]): TargetKey {
  * Returns the new value of the key, its logs, and the instant at which it ends. The value has the limits of the source.
  * Other stored counts become inactive, so the next request converts the key as after any change of limits.
  */
-function addToTarget({ counts, metadata }: SourceKey, target: TargetKey) {
-  const { now, ttlMs, marker } = target;
+function addToTarget(source: SourceKey, target: TargetKey) {
+  const { metadata } = source;
   const stored = readValue(fromHex(target.valueHex));
+  const isNewKey = target.valueHex === "";
 
-  const storedCounts = new Map([...stored.present, ...stored.inactive]);
-  const sums = counts.map((count) => addCount(count, storedCounts.get(count.id), target));
-  const onlyStored = [...storedCounts].filter(([id]) => !counts.some((count) => count.id === id));
+  const { sums, untouched } = addAllCounts(source, stored, target);
+  const inactive = new Map([...untouched, ...numbersById(sums.inactive)]);
+  const { blockedUntil, blockUs } = chooseBlock(metadata, stored, target.marker);
+  const merged = addMerged(metadata, stored, target.marker);
 
-  const presentCount = counts.length - metadata.inactive.length;
-  const presentSums = sums.slice(0, presentCount);
-  const inactive = new Map([...onlyStored, ...numbersById(sums.slice(presentCount))]);
+  const storedEndUs = target.now + 1_000 * target.ttlMs;
+  const endUs = Math.max(storedEndUs, blockedUntil, merged.until, ...endsOf(allOf(sums)));
 
-  // The later block wins. One that was added before is not added again.
-  const hasNewBlock =
-    metadata.blockedUntil > Math.max(stored.blockedUntil, marker.blockedUntil ?? 0);
-  const { blockedUntil, blockUs } = hasNewBlock ? metadata : stored;
-  const merged = addMerged(metadata, stored, marker);
-  const endUs = Math.max(now + 1_000 * ttlMs, blockedUntil, merged.until, ...endsOf(sums));
-
-  const value = writeValue(encodeRules(presentSums.map(({ limit }) => limit)), {
-    choice: target.valueHex === "" ? escapeChoice(metadata.choice) : stored.choice,
+  const value = writeValue(encodeRules(sums.present.map(({ limit }) => limit)), {
+    choice: isNewKey ? escapeChoice(metadata.choice) : stored.choice,
     blockedUntil,
     blockUs,
     merged,
-    present: new Map(numbersById(presentSums)),
+    present: new Map(numbersById(sums.present)),
     inactive,
     inactiveUntil: inactive.size > 0 ? endUs : merged.until,
     ledger: stored.ledger,
   });
-  return { valueHex: toHex(value), logsHex: sums.filter(isLog).map(encodeLog), endUs };
+  return { valueHex: toHex(value), logsHex: allOf(sums).filter(isLog).map(encodeLog), endUs };
+}
+
+/** Adds each count of the source to the stored one with its id. Also returns the stored counts that have no partner. */
+function addAllCounts(source: KeyCounts, stored: StoredValue, target: TargetKey) {
+  const storedById = new Map([...stored.present, ...stored.inactive]);
+  const add = (count: LimitCount) => addCount(count, storedById.get(count.id), target);
+  const sums: KeyCounts = { present: source.present.map(add), inactive: source.inactive.map(add) };
+
+  const sourceIds = new Set(allOf(source).map(({ id }) => id));
+  const untouched = [...storedById].filter(([id]) => !sourceIds.has(id));
+  return { sums, untouched };
 }
 
 /** Returns the stored count plus the units of `count`, less those that the marker has recorded. */
@@ -201,6 +215,12 @@ function addCount(
   return sum;
 }
 
+/** The later block wins. A block that was added before is not added again, since it may have been lifted. */
+function chooseBlock(metadata: KeyMetadata, stored: StoredValue, marker: Marker) {
+  const isNew = metadata.blockedUntil > Math.max(stored.blockedUntil, marker.blockedUntil ?? 0);
+  return isNew ? metadata : stored;
+}
+
 /** The merged count is an upper bound for the inactive counts that found no room. */
 function addMerged({ merged }: KeyMetadata, stored: StoredValue, marker: Marker) {
   const newUnits = Math.max(0, merged.units - (marker.mergedUnits ?? 0));
@@ -209,6 +229,10 @@ function addMerged({ merged }: KeyMetadata, stored: StoredValue, marker: Marker)
     from: Math.max(merged.from, stored.merged.from),
     until: Math.max(merged.until, stored.merged.until),
   };
+}
+
+function allOf({ present, inactive }: KeyCounts): LimitCount[] {
+  return [...present, ...inactive];
 }
 
 function numbersById(counts: readonly LimitCount[]) {

@@ -67,7 +67,7 @@ export function readAnswer(
     return undefined;
   }
 
-  if (status > STATUS.reusedId) {
+  if (status !== STATUS.done && status !== STATUS.denied) {
     const outcome = readRetry(kind, parts, status, reply);
     // A retry changes no level, so no crossing asks for its states.
     return addCrossings(outcome, parts, [], reply);
@@ -152,7 +152,7 @@ function readRetry(
   const permitLeftUs = next(reply);
   const held = permitUnits > 0 ? { units: permitUnits, leftUs: permitLeftUs } : undefined;
 
-  const hasRecordedStates = status >= STATUS.recordedDenial;
+  const hasRecordedStates = status === STATUS.recordedDenial || status === STATUS.recordedDone;
   const statesAt = hasRecordedStates ? at : nowOf(reply);
   const answers = parts.map(({ policy, cost }) => {
     const answer = readPart(reply, policy, cost, statesAt);

@@ -1,4 +1,8 @@
 // The checks and commands that wait in a batch (batch.ts) until Redis has answered them.
+//
+// Each passes three steps: the batch stores its `answer` while it reads the reply, the caller awaits it, and it is
+// delivered. A command has its caller's callbacks from the start. A check gets them through `then`, possibly only after
+// its answer or error; `then` delivers it in that case.
 
 import type { Decision } from "../../../decisions/decision.ts";
 import type { Thenable } from "../../../ports/awaitable.ts";

@@ -123,21 +123,33 @@ function encodeArguments(command: Command, findRecord: FindRecord): LetterAndArg
   }
 }
 
-/** Twin of readOptions() in lua/take.lua. */
 function encodeTake(command: TakeCommand, findRecord: FindRecord): LetterAndArguments {
-  const { parts, record, waiter, permit = "", freshPermit = false, receiptUs = 0 } = command;
   if (command.chargeDenied) return [LETTERS.takeOrCharge];
 
-  const hasPlainParts = parts.every(
-    ({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0,
-  );
-  if (isPlainTake(command)) return [hasPlainParts ? LETTERS.plainTake : LETTERS.take];
+  const letter = suitsFirstStage(command) ? LETTERS.plainTake : LETTERS.take;
+  return isPlainTake(command) ? [letter] : [letter, ...encodeTakeOptions(command, findRecord)];
+}
 
+/** Whether lua/plain-takes.lua can run a take: one of plain limits, without options or as a simple reservation. */
+function suitsFirstStage(command: TakeCommand): boolean {
+  const { parts, record, waiter, receiptUs = 0 } = command;
+  const isSimpleReservation =
+    record?.holds === true && receiptUs === record.ttlUs && waiter === undefined;
+  return (
+    (isPlainTake(command) || isSimpleReservation) &&
+    parts.every(({ policy, cost }) => policy.plain && !policy.thresholds && cost > 0)
+  );
+}
+
+/**
+ * Twin of readOptions() in lua/take.lua. Absent options at the end are left out:
+ *
+ *     permit | whether it is new | receiptUs | the four arguments of the record | is reservation | waiter
+ */
+function encodeTakeOptions(command: TakeCommand, findRecord: FindRecord): unknown[] {
+  const { parts, record, waiter, permit = "", freshPermit = false, receiptUs = 0 } = command;
   const isReservation = record?.holds === true;
-  const isPlainReservation =
-    hasPlainParts && isReservation && receiptUs === record.ttlUs && waiter === undefined;
-  const encoded: LetterAndArguments = [
-    isPlainReservation ? LETTERS.plainTake : LETTERS.take,
+  const options = [
     escapeText(permit),
     freshPermit,
     receiptUs || false,
@@ -145,12 +157,12 @@ function encodeTake(command: TakeCommand, findRecord: FindRecord): LetterAndArgu
   ];
 
   if (waiter !== undefined) {
-    if (record === undefined) encoded.push(...NO_RECORD);
-    encoded.push(isReservation, encodeWaiter(waiter, parts, findRecord));
+    if (record === undefined) options.push(...NO_RECORD);
+    options.push(isReservation, encodeWaiter(waiter, parts, findRecord));
   } else if (isReservation) {
-    encoded.push(true);
+    options.push(true);
   }
-  return encoded;
+  return options;
 }
 
 /** Twin of readGiveOptions() in lua/give.lua. */
