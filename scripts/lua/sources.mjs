@@ -27,7 +27,8 @@ export const USAGE = {
   /** The second stage inlines a function that has only one caller, and also these. */
   inlined:
     words(`Reply.push Reply.pushWait Policies.splitHeader readStates latestUse readHead refillTime
-    Holds.changeKey endHold matchParts Records.readParts readMarks Records.read KeyState.giveBack`),
+    Holds.changeKey endHold matchParts Records.readParts PartAnswer.readMarks Records.read
+    KeyState.giveBack`),
   /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */
   cached: {
     pack: "struct.pack",

@@ -3,7 +3,8 @@
 --
 -- Lua has no time zones, so the client sends the boundaries of the windows. These move if the limit is changed to
 -- another time zone or billing day. The units in use then become "earlier" units: they count in the new window too, but
--- return at the end of their own.
+-- return at the end of their own. Example: 30 units are used in a month that ends on the 31st, and the billing day
+-- becomes the 15th. After 5 more units, COUNT is 35. The 5 own units return on the 15th, and the 30 on the 31st.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -18,17 +19,28 @@ local START = WindowCount.START
 local COUNT = WindowCount.COUNT -- the units in use, with the earlier ones
 local END = 3
 local PREVIOUS = 4 -- with `keepsPrevious`: the total of the window that ended last
-local EARLIER = 5
-local EARLIER_END = 6
+local EARLIER = 5 -- the earlier units; 0 in most states
+local EARLIER_END = 6 -- when they return; 0 if there are none
 
--- Returns an upper bound for the length of the neighbouring windows. None is a quarter longer than this one.
-local function longestOf(state)
+-- Returns an upper bound for the length of the neighbouring windows. None is a quarter longer than this one: a month
+-- of 31 days may follow one of 28, and a day of 25 hours one of 24.
+local function maxWindowUs(state)
   return 1.25 * (state[END] - state[START])
 end
 
 -- Returns the units that were taken in the window itself.
 local function ownUnits(state)
   return state[COUNT] - state[EARLIER]
+end
+
+local function hasOwnUnits(state)
+  return state[COUNT] > state[EARLIER]
+end
+
+-- After a step back of the clock, the stored window may be ahead. The very next window does not count as too far, so
+-- that jitter at a boundary allows nothing twice.
+local function isTooFarAhead(limit, state)
+  return state[START] > now and state[START] ~= limit.ends
 end
 
 -- Receives the boundaries of one window, or with `nextEnd` of two adjacent ones. The limit keeps that which has now.
@@ -45,31 +57,33 @@ local function parseRule(rule)
   return variant and { 0, 0, 0, variant == 'p' }
 end
 
+-- Frees the own units of a window that has ended. They are the previous total, unless a whole window lies between.
+local function endWindow(limit, state)
+  local keepsTotal = limit.keepsPrevious and state[END] >= limit.start
+  state[PREVIOUS] = keepsTotal and ownUnits(state) or 0
+  state[COUNT] = state[EARLIER]
+end
+
 local function advanceEarlier(limit, state)
-  local hasEnded = state[EARLIER_END] <= now
-  if hasEnded then
+  if state[EARLIER_END] <= now then
+    -- If their window has ended within the current one, it is the last that has ended.
     if limit.keepsPrevious and state[EARLIER_END] > state[START] then
       state[PREVIOUS] = state[EARLIER]
     end
-    state[COUNT] = ownUnits(state)
-  end
-
-  -- They end far ahead only if the clock was stepped back. They then become units of the current window.
-  if hasEnded or state[EARLIER_END] > state[END] + longestOf(state) then
+    state[COUNT], state[EARLIER], state[EARLIER_END] = ownUnits(state), 0, 0
+  elseif state[EARLIER_END] > state[END] + maxWindowUs(state) then
+    -- They end this far ahead only if the clock was stepped back. They become own units.
     state[EARLIER], state[EARLIER_END] = 0, 0
   end
 end
 
 local function advance(limit, state)
   if state[END] <= now then
-    local keepsTotal = limit.keepsPrevious and state[END] >= limit.start
-    state[PREVIOUS] = keepsTotal and ownUnits(state) or 0
-    state[COUNT] = state[EARLIER]
+    endWindow(limit, state)
   end
 
-  -- A window in use lasts until its own end. After a step back of the clock it may be ahead: the very next window then
-  -- stays, and any other becomes the current one.
-  if state[COUNT] <= state[EARLIER] or state[START] > now and state[START] ~= limit.ends then
+  -- A window in use lasts until its own end. Any other is replaced by the current one.
+  if not hasOwnUnits(state) or isTooFarAhead(limit, state) then
     state[START], state[END] = limit.start, limit.ends
   end
 
@@ -94,21 +108,37 @@ local function wait(limit, state, cost)
   return (missing <= ownUnits(state) and state[END] or state[EARLIER_END]) - now
 end
 
--- Removes units from the window in which they were taken. Their mark is negated if the windows have moved since.
-local function give(limit, state, units, mark)
-  local takenAt = math.abs(mark)
-  local beforeStartUs = state[START] - takenAt
-  local hasMoved = mark < 0 and beforeStartUs ~= 0 and state[EARLIER] > 0
+-- The mark of taken units is the start of their window. It is negated if the limit's boundaries have moved since.
+function CalendarWindow.markAsMoved(mark)
+  return -mark
+end
 
-  if hasMoved and state[EARLIER_END] - takenAt < longestOf(state) then
+local function isMarkedAsMoved(mark)
+  return mark < 0
+end
+
+-- Whether the units taken in the window that began at `start` can be the earlier ones.
+local function isEarlierWindow(state, start)
+  return start ~= state[START] and state[EARLIER] > 0 and state[EARLIER_END] - start < maxWindowUs(state)
+end
+
+local function isPreviousWindow(state, start)
+  return start < state[START] and state[START] - start < maxWindowUs(state)
+end
+
+-- Removes units from the window in which they were taken: the earlier, the current or the previous one.
+local function give(limit, state, units, mark)
+  local start = math.abs(mark)
+
+  if isMarkedAsMoved(mark) and isEarlierWindow(state, start) then
     local given = math.min(units, state[EARLIER])
     state[COUNT], state[EARLIER] = state[COUNT] - given, state[EARLIER] - given
   else
-    WindowCount.give(limit, state, units, takenAt)
+    -- This leaves the count alone if the units are from a past window.
+    WindowCount.give(limit, state, units, start)
     state[EARLIER] = math.min(state[EARLIER], state[COUNT])
 
-    local isFromPrevious = beforeStartUs > 0 and beforeStartUs < longestOf(state)
-    if limit.keepsPrevious and isFromPrevious then
+    if limit.keepsPrevious and isPreviousWindow(state, start) then
       state[PREVIOUS] = math.max(state[PREVIOUS] - units, 0)
     end
   end
@@ -119,16 +149,18 @@ local function give(limit, state, units, mark)
 end
 
 local function unusedFrom(limit, state)
-  local lastReturn = state[EARLIER_END]
-  if state[COUNT] > state[EARLIER] and state[END] > lastReturn then
-    lastReturn = state[END]
+  local allReturnAt = state[EARLIER_END]
+  if hasOwnUnits(state) then
+    allReturnAt = Numbers.later(state[END], allReturnAt)
   end
 
   -- The units in use will be the previous total for one more window.
-  if limit.keepsPrevious and lastReturn > 0 then
-    return lastReturn + longestOf(state)
+  if limit.keepsPrevious and allReturnAt > 0 then
+    return allReturnAt + maxWindowUs(state)
   end
-  return state[PREVIOUS] > 0 and state[END] > lastReturn and state[END] or lastReturn
+
+  -- The present previous total is reported until this window ends.
+  return state[PREVIOUS] > 0 and Numbers.later(state[END], allReturnAt) or allReturnAt
 end
 
 function CalendarWindow.define()

@@ -18,6 +18,7 @@ local function create(capacity, windowUs, gridUs)
   return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = gridUs or windowUs }
 end
 
+-- A rule is "fw,<windowUs>", or "fw,<windowUs>,1" with that grid.
 local function parseRule(rule, numbersIn)
   return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
 end

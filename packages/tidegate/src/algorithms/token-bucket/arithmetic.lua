@@ -6,7 +6,7 @@
 -- than 10 s is denied.
 --
 -- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds and a part,
--- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and `partUs`.
+-- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and `partUs`: at 3/s, in 333,333 and 1/3.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -15,8 +15,11 @@ local TokenBucket = {}
 
 local now = Call.now
 
--- The state. Its second number is ceiling * units + rest. The rest is the part that belongs to FULL_AT. The ceiling is
--- the most units that were in use when the state was written: the capacity, or more in debt.
+-- The state has three quantities in two numbers, since each stored number costs memory and time:
+--   FULL_AT   the whole microseconds of the instant at which the bucket is full
+--   rest      the part of that instant, from 0 to `units` - 1
+--   ceiling   the most units that can be in use, as of the last take: the capacity, or more in debt
+-- At 3/s, a ceiling of 10 and a rest of 2 are stored as 10 * 3 + 2.
 local FULL_AT = 1
 local CEILING_AND_REST = 2
 TokenBucket.FULL_AT = FULL_AT
@@ -31,8 +34,30 @@ local MAX_FILL_US = 36500 * 86400000000
 local FAST_US = 100000
 local LEAD_US = 5000
 
+local function joinCeilingAndRest(limit, ceiling, rest)
+  return ceiling * limit.units + rest
+end
+
 local function restOf(limit, state)
   return state[CEILING_AND_REST] % limit.units
+end
+
+local function ceilingOf(limit, state)
+  return (state[CEILING_AND_REST] - restOf(limit, state)) / limit.units
+end
+
+-- Returns a time in whole microseconds. Its part may be negative, as in the difference of two times.
+local function roundUp(wholeUs, part)
+  return part > 0 and wholeUs + 1 or wholeUs
+end
+
+local function isLonger(wholeUs, part, otherUs, otherPart)
+  return wholeUs > otherUs or (wholeUs == otherUs and part > otherPart)
+end
+
+-- A rough test, which spares most calls the exact one. Its margin of two units covers the rest and any rounding.
+local function isFarBelowCeiling(limit, state, untilFullUs)
+  return untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs
 end
 
 -- Returns the time in which `count` units return, as whole microseconds and a part.
@@ -76,17 +101,14 @@ end
 -- stepped back. They are then reduced to the ceiling, so that no key is locked out for longer than one refill.
 local function advance(limit, state)
   local untilFullUs = state[FULL_AT] - now
-
-  -- A rough test, two units below the ceiling, spares most calls the exact one.
-  if untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs or untilFullUs < 0 then
+  if isFarBelowCeiling(limit, state, untilFullUs) or untilFullUs < 0 then
     return
   end
 
-  local rest = restOf(limit, state)
-  local ceiling = (state[CEILING_AND_REST] - rest) / limit.units
+  local ceiling = ceilingOf(limit, state)
   local maxUs, maxPart = refillTime(limit, ceiling)
-  if untilFullUs > maxUs or (untilFullUs == maxUs and rest > maxPart) then
-    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, ceiling * limit.units + maxPart
+  if isLonger(untilFullUs, restOf(limit, state), maxUs, maxPart) then
+    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, joinCeilingAndRest(limit, ceiling, maxPart)
   end
 end
 
@@ -103,7 +125,7 @@ local function wait(limit, state, cost)
   end
 
   local spareUs, sparePart = refillTime(limit, spare)
-  local waitUs = untilFullUs - spareUs + (restOf(limit, state) > sparePart and 1 or 0)
+  local waitUs = roundUp(untilFullUs - spareUs, restOf(limit, state) - sparePart)
   return waitUs > 0 and waitUs or 0
 end
 
@@ -112,10 +134,11 @@ local function takeFromBucket(limit, state, count)
     state[FULL_AT], state[CEILING_AND_REST] = now, 0
   end
 
+  -- Parts that add up to whole microseconds are carried over.
   local parts = count * limit.partUs + restOf(limit, state)
   local rest = parts % limit.units
   state[FULL_AT] = state[FULL_AT] + count * limit.wholeUs + (parts - rest) / limit.units
-  state[CEILING_AND_REST] = limit.capacity * limit.units + rest
+  state[CEILING_AND_REST] = joinCeilingAndRest(limit, limit.capacity, rest)
 end
 
 -- A partly refilled unit counts as in use.
@@ -133,7 +156,7 @@ local function consumedOfBucket(limit, state)
   local used = math.max(estimate - 3, 0)
   while true do
     local usedUs, usedPart = refillTime(limit, used)
-    if usedUs > untilFullUs or (usedUs == untilFullUs and usedPart >= rest) then
+    if not isLonger(untilFullUs, rest, usedUs, usedPart) then
       return used
     end
     used = used + 1
@@ -146,12 +169,32 @@ local function charge(limit, state, count)
   local charged = math.min(count, math.min(2 * limit.capacity, maxUnits(limit)) - used)
   if charged > 0 then
     takeFromBucket(limit, state, charged)
-    local debt = math.max(used + charged - limit.capacity, 0)
-    state[CEILING_AND_REST] = state[CEILING_AND_REST] + debt * limit.units
+    local ceiling = math.max(used + charged, limit.capacity)
+    state[CEILING_AND_REST] = joinCeilingAndRest(limit, ceiling, restOf(limit, state))
   end
 end
 
+-- Makes a bucket full earlier by a time, but not before now. Returns the microseconds that it has gained, rounded up.
+local function refillBy(limit, state, wholeUs, part)
+  local oldFullAt = state[FULL_AT]
+  local fullAt, rest = oldFullAt - wholeUs, restOf(limit, state) - part
+  if rest < 0 then
+    -- Borrow a microsecond: 10 and 1/3, less 2/3, is 9 and 2/3.
+    fullAt, rest = fullAt - 1, rest + limit.units
+  end
+
+  if fullAt < now then
+    state[FULL_AT], state[CEILING_AND_REST] = 0, 0
+    -- The extra microsecond covers the old rest.
+    return oldFullAt > now and oldFullAt - now + 1 or 0
+  end
+
+  state[FULL_AT], state[CEILING_AND_REST] = fullAt, joinCeilingAndRest(limit, ceilingOf(limit, state), rest)
+  return roundUp(oldFullAt - fullAt, part)
+end
+
 -- Gives back units that would all have returned by themselves at the instant `mark`, as far as they have not yet.
+-- Example: at 10/s, 5 units are worth 500 ms. If their mark is only 200 ms ahead, 200 ms are given back.
 -- Returns the time given back, rounded up: units taken later return earlier by this much.
 local function give(limit, state, count, mark, isRollback)
   -- A leaky bucket takes back only its last slot, of a request that never ran. Later delays rest on all other slots.
@@ -166,21 +209,12 @@ local function give(limit, state, count, mark, isRollback)
     givenUs, givenPart = mark > now and mark - now or 0, 0
   end
 
-  local oldFullAt = state[FULL_AT]
-  local borrowedUs = restOf(limit, state) < givenPart and 1 or 0
-  local fullAt = oldFullAt - givenUs - borrowedUs
-  if fullAt < now then
-    state[FULL_AT], state[CEILING_AND_REST] = 0, 0
-    return oldFullAt > now and oldFullAt - now + 1 or 0
-  end
-
-  state[FULL_AT] = fullAt
-  state[CEILING_AND_REST] = state[CEILING_AND_REST] + borrowedUs * limit.units - givenPart
-  return oldFullAt - fullAt + (givenPart > 0 and 1 or 0)
+  local gainedUs = refillBy(limit, state, givenUs, givenPart)
+  return gainedUs
 end
 
 local function unusedFrom(limit, state)
-  return restOf(limit, state) > 0 and state[FULL_AT] + 1 or state[FULL_AT]
+  return roundUp(state[FULL_AT], restOf(limit, state))
 end
 
 function TokenBucket.define()
@@ -211,7 +245,7 @@ end
 
 -- Returns the time until a waiter may take its slot in a leaky bucket.
 function TokenBucket.waitForSlot(limit, state, cost)
-  local delayUs = state[FULL_AT] - now + (restOf(limit, state) > 0 and 1 or 0)
+  local delayUs = roundUp(state[FULL_AT] - now, restOf(limit, state))
   local leadUs = cost * limit.wholeUs < FAST_US and LEAD_US or 0
   return math.max(delayUs - leadUs, 0)
 end
@@ -221,8 +255,7 @@ end
 -- Returns the units in use, with the fraction of a partly refilled one. The state need not be advanced.
 function TokenBucket.levelOf(limit, state)
   local level = ((state[FULL_AT] - now) * limit.units + restOf(limit, state)) / limit.periodUs
-  local ceiling = math.floor(state[CEILING_AND_REST] / limit.units)
-  return math.min(level, ceiling)
+  return math.min(level, ceilingOf(limit, state))
 end
 
 -- Sets the units in use of an empty state, up to the capacity.

@@ -80,6 +80,21 @@ local function pushRecordedParts(recordedParts)
   end
 end
 
+-- Repeats only the verdict of a record. The current states of the keys take the place of the recorded ones.
+local function repeatVerdict(parts, record, isAllowed, permit)
+  if isAllowed then
+    pushRetryStatus(Reply.DONE_BEFORE, record.answeredAt, permit)
+  else
+    pushRetryStatus(Reply.DENIED_BEFORE, record.ends)
+  end
+
+  if Records.isRefund(record) then
+    Answers.pushStates(parts)
+  else
+    Answers.pushPeeks(parts)
+  end
+end
+
 -- Answers a command from its record. Returns false if there is none.
 -- `wanted` is the record as the command describes it, see Records.fromArguments(). `permitId` is optional.
 function Answers.repeatRecorded(parts, wanted, permitId)
@@ -102,22 +117,12 @@ function Answers.repeatRecorded(parts, wanted, permitId)
   local isRevoked = record.status == Records.UNDONE or isPermitLost
   local isAllowed = not isRevoked and record.status ~= Records.DENIED
 
+  -- The recorded states are of use only with the same verdict and the same limits.
   if not isRevoked and record.hash == wanted.hash then
     pushRetryStatus(isAllowed and Reply.RECORDED_DONE or Reply.RECORDED_DENIAL, record.answeredAt, permit)
     pushRecordedParts(recordedParts)
-    return true
-  end
-
-  -- The recorded states no longer fit the verdict or the limits, so the current ones take their place.
-  if isAllowed then
-    pushRetryStatus(Reply.DONE_BEFORE, record.answeredAt, permit)
   else
-    pushRetryStatus(Reply.DENIED_BEFORE, record.ends)
-  end
-  if Records.isRefund(record) then
-    Answers.pushStates(parts)
-  else
-    Answers.pushPeeks(parts)
+    repeatVerdict(parts, record, isAllowed, permit)
   end
   return true
 end

@@ -1,4 +1,4 @@
--- The input of one call of the script: the time, the arguments, and the stored values. protocol/batch.ts writes it.
+-- The input of one call of the script: the time, the arguments and the stored values. See protocol/encode-call.ts.
 --
 --   KEYS      the keys of the policies | records and waiters | logs and permits
 --   ARGV[1]   JSON: [accepts packed reply, end of calendars, policies and their checks]   see policies.lua

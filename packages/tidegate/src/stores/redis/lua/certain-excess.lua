@@ -18,15 +18,23 @@ local CertainExcess = {}
 local now = Call.now
 local ENTRY_FORMAT, ENTRY_BYTES, HOLD_NAME = Ledger.ENTRY_FORMAT, Ledger.ENTRY_BYTES, Ledger.HOLD_NAME
 
--- Raises the tally `step.name` to `step.minTotal`, adds `step.amount`, and returns the total. A tally starts anew in
--- each window of `step.windowUs` on the clock.
-local function addToTally(key, step)
-  local ledger = Ledger.open(key)
-  local ownName = string.format('%-8s', step.name)
-  local ownStart = now - now % step.windowUs
-  local ownEnd = ownStart + step.windowUs
+-- An entry has eight characters for its name, so a shorter one is padded with spaces.
+local NAME_FORMAT = '%-8s'
 
-  local ownTotal, kept = step.minTotal, ''
+-- Each limit has a tally for each kind of guess, such as "held0". Limits count from 0 there, as in the twin.
+local function tallyName(kind, limitIndex)
+  return kind .. (limitIndex - 1)
+end
+
+-- Raises the tally `doubt.name` to `doubt.minTotal`, adds `doubt.amount`, and returns the total. A tally starts anew in
+-- each window of `doubt.windowUs` on the clock.
+local function addToTally(key, doubt)
+  local ledger = Ledger.open(key)
+  local ownName = string.format(NAME_FORMAT, doubt.name)
+  local ownStart = now - now % doubt.windowUs
+  local ownEnd = ownStart + doubt.windowUs
+
+  local ownTotal, kept = doubt.minTotal, ''
   for offset = 1, #ledger.entries, ENTRY_BYTES do
     local start, total, _, ends, name = struct.unpack(ENTRY_FORMAT, ledger.entries, offset)
     if name == ownName then
@@ -38,13 +46,13 @@ local function addToTally(key, step)
     end
   end
 
-  ownTotal = ownTotal + step.amount
+  ownTotal = ownTotal + doubt.amount
   ledger.entries = kept .. struct.pack(ENTRY_FORMAT, ownStart, ownTotal, 0, ownEnd, ownName)
   ledger.ends = math.max(ledger.ends, ownEnd)
   return ownTotal
 end
 
--- Returns the step for addToTally() if the denial by a limit rests on a guess; nil if it is certain.
+-- If the denial by a limit rests on a guess, returns a doubt, which tells addToTally() how to count it; otherwise nil.
 local function findDoubt(key, index, cost)
   local limit, state = key.limits[index], key.states[index]
 
@@ -56,7 +64,7 @@ local function findDoubt(key, index, cost)
   local held = Holds.heldUnits(key, limit.algorithm.hasPeriods and state[WindowCount.START])
   if held > 0 and limit.algorithm.consumed(limit, state) - held + cost <= limit.capacity then
     -- The denied cost may be an estimate too, so this tally counts requests.
-    return { name = 'held' .. (index - 1), windowUs = Holds.RETRY_US, minTotal = 0, amount = 1 }
+    return { name = tallyName('held', index), windowUs = Holds.RETRY_US, minTotal = 0, amount = 1 }
   end
 
   if limit.kind ~= 'sliding-window' then
@@ -69,7 +77,7 @@ local function findDoubt(key, index, cost)
 
   -- This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
   -- may be the retry of a denied one, and must not count twice.
-  return { name = 'sent' .. (index - 1), windowUs = limit.windowUs, minTotal = spent, amount = cost }
+  return { name = tallyName('sent', index), windowUs = limit.windowUs, minTotal = spent, amount = cost }
 end
 
 -- Tallies a denied cost, and returns whether it has certainly exceeded a limit. `waits` has the waits above 0 by limit.

@@ -11,6 +11,9 @@
 --   the daily limit back                        its inactive count        are in use
 --   a name for the limit                        80                        are also inactive, under the old id
 --   a bucket of 50, if the 100 were a bucket    50                        are also inactive
+--
+-- The `id` of a limit is its name, or else its period. Its `rule` is its algorithm with the settings that give a state
+-- its meaning, and its `countId` joins both (rules.lua).
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
@@ -35,30 +38,45 @@ local function overflows(count, limit)
   return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and Counts.usedOf(count) > limit.capacity
 end
 
--- Returns the count that a limit continues, if any. That is its `kept` count if nothing about it has changed, or else
--- the fullest of that one and those with its id. Sets `isReplaced` in the counts that no undo will need.
-local function claimCount(counts, kept, limit)
-  if kept and kept.limit.countId == limit.countId then
-    kept.isReplaced = true
-    return kept
-  end
-
-  local candidates, fullest = {}, nil
+-- Returns the counts in use that a changed limit may continue: the one from before the change (`kept`, if any), and
+-- those that it has left under its present id.
+local function findCandidates(counts, kept, limit)
+  local candidates = {}
   for _, count in ipairs(counts) do
     local isOwn = count == kept or count.limit.id == limit.id and SameLimit.hasSameFamily(count.limit, limit)
     if isOwn and isInUse(count) then
       candidates[#candidates + 1] = count
-      if not fullest or Counts.usedOf(count) > Counts.usedOf(fullest) then
-        fullest = count
-      end
     end
   end
+  return candidates
+end
 
-  for _, count in ipairs(candidates) do
-    local losesUnits = count == fullest and overflows(count, limit)
-    count.isReplaced = count.limit.id == limit.id and not losesUnits
+local function fullestOf(counts)
+  local fullest = counts[1]
+  for index = 2, #counts do
+    if Counts.usedOf(counts[index]) > Counts.usedOf(fullest) then
+      fullest = counts[index]
+    end
   end
   return fullest
+end
+
+-- Returns the count that a limit continues, if any. Also returns, for each candidate, whether the limit replaces it, so
+-- that no undo will need it.
+local function chooseCount(counts, kept, limit)
+  local isUnchanged = kept and kept.limit.countId == limit.countId
+  if isUnchanged then
+    return kept, { [kept] = true }
+  end
+
+  local candidates = findCandidates(counts, kept, limit)
+  local fullest, replaces = fullestOf(candidates), {}
+  for _, count in ipairs(candidates) do
+    local isRenamed = count.limit.id ~= limit.id
+    local losesUnits = count == fullest and overflows(count, limit)
+    replaces[count] = not (isRenamed or losesUnits)
+  end
+  return fullest, replaces
 end
 
 -- Returns the state with which a limit continues a count of its family.
@@ -99,7 +117,7 @@ function ChangedLimits.carryOver(key, rulesAt)
     return nil
   end
 
-  -- Only a count that was active can be kept, but a limit may also return to an inactive one.
+  -- By limit, `kept` has the count that it had until now. A limit may also return to an inactive one.
   Rules.nameLimits(key.policy)
   local kept = SameLimit.keptCounts(counts, key.limits)
   local oldInactive, merged = Metadata.loadInactive(key)
@@ -107,9 +125,13 @@ function ChangedLimits.carryOver(key, rulesAt)
     counts[#counts + 1] = count
   end
 
-  local states = {}
+  local states, isReplaced = {}, {}
   for index, limit in ipairs(key.limits) do
-    local count = claimCount(counts, kept[index], limit)
+    local count, replaces = chooseCount(counts, kept[index], limit)
+    for candidate, isReplacedByLimit in pairs(replaces) do
+      isReplaced[candidate] = isReplacedByLimit
+    end
+
     if limit.entries then
       Entries.replace(limit, count and count.limit.entries)
     end
@@ -118,7 +140,7 @@ function ChangedLimits.carryOver(key, rulesAt)
 
   local inactive = {}
   for _, count in ipairs(counts) do
-    if not count.isReplaced and isInUse(count) then
+    if not isReplaced[count] and isInUse(count) then
       inactive[#inactive + 1] = count
     end
   end

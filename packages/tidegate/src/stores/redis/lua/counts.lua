@@ -49,7 +49,7 @@ function Counts.decode(text, offset, keyName)
     stateAt = stateAt + Numbers.BYTES * width
 
     if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then
-      limit.entries = keyName .. ':' .. limit.countId
+      limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0
     end
     counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
   end

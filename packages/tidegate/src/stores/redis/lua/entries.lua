@@ -2,8 +2,8 @@
 -- in a Redis key of their own, so that a check need not copy them all. For one key, such a limit has these fields:
 --
 --   entries         the name of that Redis key
---   skip            false, unless the key was read for a peek. A peek must not write, so it counts the first `skip`
---                   entries as removed instead
+--   isReadOnly      true if the key was read for a peek, which must not write
+--   skip            how many of the first entries count as removed, although a peek had to leave them; otherwise 0
 --   mayLackExpiry   true after a write that may have created the Redis key
 
 local Entries = {}
@@ -26,7 +26,8 @@ function Entries.bindLimits(key, isPeek)
   for index = 1, #limits do
     local limit = limits[index]
     if limit.suffix then
-      local own = { entries = key.name .. limit.suffix, skip = isPeek and 0, mayLackExpiry = false }
+      local own = { entries = key.name .. limit.suffix, isReadOnly = isPeek, skip = 0, mayLackExpiry = false }
+      limit.__index = limit
       limits[index] = setmetatable(own, limit)
     end
   end
@@ -37,7 +38,7 @@ end
 function Entries.allowWrites(limits)
   for index = 1, #limits do
     if limits[index].entries then
-      limits[index].skip = false
+      limits[index].isReadOnly, limits[index].skip = false, 0
     end
   end
 end
@@ -75,7 +76,7 @@ function Entries.replace(limit, source)
   end
 
   -- A peek reads the source in place.
-  if limit.skip then
+  if limit.isReadOnly then
     limit.entries = source or limit.entries
     limit.skip = source and 0 or Entries.SKIP_ALL
     return

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key: peek, take, charge and give back. Twin of algorithms/state/key-state.ts.
 --
 -- keys.lua describes the table of a key, and algorithms.lua the operations on one limit. A soft limit counts like any
--- other, but never denies.
+-- other, but never denies. A receipt identifies the units of a take by a `mark` for each limit (receipts.lua).
 
 local Call = require('call')
 local Ledger = require('ledger')
@@ -93,29 +93,39 @@ function KeyState.charge(key, units)
   end
 end
 
--- Gives units back to a token bucket while other receipts may be open. Units taken later then return earlier, and the
--- ledger must record that. So `mark` is a position on the timeline of refunds.lua; nil if there is no receipt.
+-- Returns the instant at which the units of a receipt would return to a token bucket by themselves. Their `mark` is
+-- that instant as of their take, and the bucket's `refunds` since then have brought it forward. Both are optional.
+local function returnOf(mark, takenAt, refunds)
+  if mark and refunds then
+    local instant = Refunds.instantOf(refunds, mark)
+    return instant
+  end
+  return mark or takenAt
+end
+
+-- Whether no units were taken after those with this mark. In a bucket whose units return within a microsecond, or after
+-- a refund in the middle, an equal mark does not prove that.
+local function areNewest(mark, newestMark, limit, refunds)
+  return mark == newestMark and limit.wholeUs > 0 and not (refunds and Refunds.hasPositions(refunds))
+end
+
+-- Gives units back to a token bucket while other receipts may be open. Example: A and then B take 1 s of refill each.
+-- If A gives its units back, those of B return 1 s earlier, and the ledger must record that for B's receipt (see
+-- refunds.lua). If B gives its units back, nothing changes for A. So most keys never record a refund.
 local function giveToBucket(key, index, units, mark, takenAt)
   local limit, state = key.limits[index], key.states[index]
   local refunds = key.ledger.refunds and key.ledger.refunds[index]
 
-  local fullAt = state[TokenBucket.FULL_AT] > Call.now and state[TokenBucket.FULL_AT] or Call.now
-  local lastMark, returnsAt = fullAt, mark or takenAt
-  if refunds then
-    lastMark = Refunds.positionOf(refunds, fullAt)
-    returnsAt = mark and Refunds.instantOf(refunds, mark) or takenAt
-  end
-
+  local fullAt = Numbers.later(state[TokenBucket.FULL_AT], Call.now)
+  local newestMark = refunds and Refunds.positionOf(refunds, fullAt) or fullAt
+  local returnsAt = returnOf(mark, takenAt, refunds)
   local givenUs = limit.algorithm.give(limit, state, units, returnsAt)
 
-  -- No receipt lies behind the units taken last, so their refund moves none, and most keys never record one. But units
-  -- that return within a microsecond can have the same mark as later ones.
-  local wereTakenLast = mark == lastMark and limit.wholeUs > 0 and not (refunds and Refunds.hasPositions(refunds))
-  if givenUs > 0 and not wereTakenLast then
+  if givenUs > 0 and not areNewest(mark, newestMark, limit, refunds) then
+    -- Units without a mark count as the newest. Their refund begins before them, since a receipt may cover some.
+    local hasMark = mark and mark ~= Numbers.NEVER
     key.ledger.refunds = key.ledger.refunds or Refunds.decode(key, '')
-    -- Without a mark, the refund is placed before the units taken last: a receipt may cover some of them.
-    local position = mark ~= Numbers.NEVER and mark or lastMark - givenUs
-    Refunds.add(key.ledger.refunds[index], position, givenUs)
+    Refunds.add(key.ledger.refunds[index], hasMark and mark or newestMark - givenUs, givenUs)
   end
 end
 

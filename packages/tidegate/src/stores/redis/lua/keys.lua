@@ -4,14 +4,15 @@
 --
 -- See metadata.lua, rules.lua and ledger.lua. The rest of the second stage receives a key as a table with these fields:
 --
---   name       its name in Redis
---   policy     its policy in this call, see policies.lua
---   limits     the limits of that policy
---   states     for each limit, a list of numbers
---   metadata   its block, the plan of its last charge, and the counts of limits that it had before
---   ledger     its holds, refunds and last reset; nil if it has none
---   value      the stored string; false if the key is missing
---   oldEnd     an instant that its expiry in Redis covers; 0 if that is unknown
+--   name          its name in Redis
+--   policy        its policy in this call, see policies.lua
+--   limits        the limits of that policy
+--   states        for each limit, a list of numbers
+--   metadata      its block, the plan of its last charge, and the counts of limits that it had before
+--   ledger        its holds, refunds and last reset; nil if it has none
+--   endedLedger   the stored form of a ledger that has ended, which is written back unchanged; optional
+--   value         the stored string; false if the key is missing
+--   oldEnd        an instant that its expiry in Redis covers; 0 if that is unknown
 
 local Call = require('call')
 local ChangedLimits = require('changed-limits')
@@ -76,7 +77,7 @@ local function readUsualValue(key)
 
   local statesEnd = latestUse(key)
   local ledgerEnd = ledgerAt <= #value and Ledger.load(key, ledgerAt) or 0
-  key.oldEnd = ledgerEnd > statesEnd and ledgerEnd or statesEnd
+  key.oldEnd = Numbers.later(ledgerEnd, statesEnd)
   return true
 end
 
@@ -195,7 +196,7 @@ local function encodeValue(key)
   elseif now < ledger.ends then
     local ledgerText = Ledger.encode(key)
     value = value .. ledgerText
-    neededUntil = ledger.ends > neededUntil and ledger.ends or neededUntil
+    neededUntil = Numbers.later(ledger.ends, neededUntil)
   end
   return value, neededUntil
 end
@@ -214,8 +215,8 @@ end
 local function writeKey(key)
   local value, neededUntil = encodeValue(key)
   local lastUse = latestUse(key)
-  local statesEnd = lastUse > now and lastUse or now
-  local newEnd = neededUntil > statesEnd and neededUntil or statesEnd
+  local statesEnd = Numbers.later(lastUse, now)
+  local newEnd = Numbers.later(neededUntil, statesEnd)
 
   -- A new key that is still unused is not worth storing.
   if newEnd == now and not key.value then

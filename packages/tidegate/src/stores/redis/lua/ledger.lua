@@ -8,7 +8,8 @@
 --   a tally   start of its window | total | 0     | end | its name, in eight characters
 --   then      the refunds, if there are any
 --
--- In memory it is { ends, resetAt, entries, refunds }. The entries stay one string.
+-- In memory it is { ends, resetAt, entries, refunds }. The entries stay one string. `refunds` is false if there are
+-- none. Few commands need them, so they stay a string too, until open() decodes them into a list by limit.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -73,12 +74,12 @@ function Ledger.readWithoutRefunds(value, offset)
   return ends, resetAt, string.sub(value, offset + HEAD_BYTES)
 end
 
--- Sets `key.ledger` from the key's value, unless the ledger has ended. Returns its end; 0 if it is malformed.
+-- Sets `key.ledger` from the key's value, unless the ledger has ended. Returns its end; nil if it is malformed.
 function Ledger.load(key, offset)
   local value = key.value
   local ends, resetAt, refundsAt = readHead(value, offset)
   if not ends then
-    return 0
+    return nil
   end
 
   if ends <= now then
@@ -91,7 +92,6 @@ function Ledger.load(key, offset)
     ends = ends,
     resetAt = resetAt,
     entries = string.sub(value, offset + HEAD_BYTES, refundsAt - 1),
-    -- Few commands need the refunds, so they stay a string until open() is called.
     refunds = refundsAt <= #value and string.sub(value, refundsAt),
   }
   return ends

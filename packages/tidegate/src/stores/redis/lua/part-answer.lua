@@ -5,11 +5,14 @@
 --   with DETAILS    wait | rest of the block | for each limit: wait, units taken, their mark
 --   with HAS_HOLD   if the cost was taken, the start of its period; otherwise the key's held units
 --
+-- take.lua appends that start, once it has added the hold.
+--
 -- Without details, nothing had a wait, each limit gave the whole cost, and the marks are among the numbers of the
 -- states. A mark identifies the units just taken, for a refund. All times are in microseconds.
 
 local Holds = require('holds')
 local Metadata = require('metadata')
+local Numbers = require('numbers')
 local Refunds = require('refunds')
 local Reply = require('reply')
 
@@ -26,12 +29,6 @@ PartAnswer.BEHIND = 16 -- another limiter has an older waiter for the key
 -- Lua 5.1 has no operators for bits.
 function PartAnswer.hasFlag(flags, flag)
   return flags % (2 * flag) >= flag
-end
-
--- Returns how many numbers of an answer with details precede the units taken from a limit. Their mark follows them.
--- `width` is the count of numbers in all states.
-function PartAnswer.countBeforeUnits(width, limitIndex)
-  return width + 3 * limitIndex + 1
 end
 
 local function pushDetails(key, details)
@@ -58,9 +55,12 @@ end
 --   blockedUs   the rest of a block that another key has started, in place of the key's own
 function PartAnswer.push(key, flags, details)
   local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-  Reply.push(hasDetails and flags + PartAnswer.DETAILS or flags)
-  local flagsAt = Reply.length
+  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and Holds.heldUnits(key) or 0
+  if hasDetails then
+    flags = flags + PartAnswer.DETAILS + (heldUnits > 0 and PartAnswer.HAS_HOLD or 0)
+  end
 
+  Reply.push(flags)
   for index = 1, #key.states do
     local state = key.states[index]
     for number = 1, #state do
@@ -72,12 +72,43 @@ function PartAnswer.push(key, flags, details)
   end
 
   pushDetails(key, details)
-  local heldUnits = details.waitUs > 0 and key.ledger and Holds.heldUnits(key) or 0
   if heldUnits > 0 then
-    Reply.items[flagsAt] = Reply.items[flagsAt] + PartAnswer.HAS_HOLD
     Reply.push(heldUnits)
   end
   return heldUnits > 0
+end
+
+local function offsetAfter(count)
+  return 1 + Numbers.BYTES * count
+end
+
+-- Returns how many numbers precede the units taken from a limit: the flags, the states, the two numbers for the key,
+-- three for each earlier limit, and the limit's own wait.
+local function countBeforeUnits(width, limitIndex)
+  return width + 3 * limitIndex + 1
+end
+
+-- Reads an answer that a record has kept as doubles. Returns, by limit, the marks, and how many units less than the
+-- cost it gave, if known. `limits` are those of its take, and `width` is the count of numbers in their states.
+function PartAnswer.readMarks(recordedPart, limits, width)
+  local answer, marks = recordedPart.answer, { nil }
+
+  if PartAnswer.hasFlag(recordedPart.flags, PartAnswer.DETAILS) then
+    local lacking = {}
+    for index = 1, #limits do
+      local units, mark = struct.unpack('<dd', answer, offsetAfter(countBeforeUnits(width, index)))
+      marks[index], lacking[index] = mark, recordedPart.cost - units
+    end
+    return marks, lacking
+  end
+
+  local countBefore = 1 -- the flags
+  for index = 1, #limits do
+    local algorithm = limits[index].algorithm
+    marks[index] = struct.unpack('<d', answer, offsetAfter(countBefore + algorithm.mark - 1))
+    countBefore = countBefore + algorithm.width
+  end
+  return marks, nil
 end
 
 return PartAnswer

@@ -60,9 +60,19 @@ local function onAllLimits(key, action, id)
   return isHeld
 end
 
--- Whether a key is stored under the limits of its policy, and none of them would write if it were advanced.
-local function isUpToDate(key)
-  if key.metadata ~= key.policy.metadata then
+-- A key with inactive counts always has metadata of its own (metadata.lua).
+local function mayHaveInactiveCounts(key)
+  return not key.metadata.isShared
+end
+
+-- Whether a key was stored under the limits and the plan of its policy, without a block or inactive counts.
+local function hasUsualValue(key)
+  return key.metadata == key.policy.metadata
+end
+
+-- Whether a key that was read for a peek can be changed as it is: none of its limits has entries to remove or convert.
+local function needsNoCleanup(key)
+  if not hasUsualValue(key) then
     return false
   end
 
@@ -85,13 +95,14 @@ end
 -- Releases a permit of the key at a position in KEYS. Returns false, and changes nothing, if the key does not hold it.
 function Permits.release(position, id)
   local key = Keys.forPeek(position)
-  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+  local canHoldPermits = key.policy.hasPermits or mayHaveInactiveCounts(key)
   if not canHoldPermits then
     return false
   end
 
-  -- Usually a failed release would change nothing either, so the search can be skipped. That saves a fifth of the time.
-  if key.policy.hasPermits and isUpToDate(key) then
+  -- A failed release must write nothing, so the permit is searched first. But without a cleanup, only a successful
+  -- release writes. To skip the search then saves a fifth of the time.
+  if key.policy.hasPermits and needsNoCleanup(key) then
     local isReleased = onActiveLimits(key, Concurrency.release, id) ~= nil
     if isReleased then
       Keys.keepChanges(position, key)

@@ -1,5 +1,5 @@
--- Runs the checks of a call in the first stage of the script. It stops at the first key that needs the second stage,
--- such as one with a block or with changed limits.
+-- Runs the checks of a call in the first stage of the script. It stops at the first key that it must defer to the
+-- second stage, such as one with a block or with changed limits. main.lua describes the stages.
 --
 -- The checks of a key are given by their costs: a list such as [1, 5, -1], a single number, or true for one check of
 -- cost 1, which Redis reads faster than a number. A cost of -1 only peeks.
@@ -18,39 +18,71 @@ local Reply = require('reply')
 
 local PlainChecks = {}
 
+local ONE_CHECK_OF_COST_1 = true
+
+local function isPeek(cost)
+  return cost < 0
+end
+
 -- Denials, peeks and thresholds must report the units that reservations hold. Only the second stage adds those up.
-local function needsSecondStage(result, policyAt, cost)
-  return not result.value
-    or result.mayHaveHolds and (not result.isAllowed or cost < 0 or Policies.hasThresholds(policyAt))
+local function mustReportHolds(result, policyAt, cost)
+  return result.mayHaveHolds and (not result.isAllowed or isPeek(cost) or Policies.hasThresholds(policyAt))
+end
+
+-- Whether one limit has denied the cost, while another may have given its units.
+local function mayBePartlyTaken(result, mode, oldValue)
+  return not result.isAllowed and mode.isTaking and result.value ~= oldValue
+end
+
+-- Makes the first number of an answer odd. It is even so far, because it was doubled.
+local function markAsTaken(answerAt)
+  Reply.items[answerAt] = Reply.items[answerAt] + 1
+end
+
+local function applyResult(key, result)
+  -- A new key that is still unused is not worth storing.
+  if key.value or result.newEnd > Call.now then
+    key.value, key.newEnd = result.value, result.newEnd
+    key.oldEnd = key.oldEnd or result.oldEnd
+  end
 end
 
 -- Runs one check, and updates `key` with its result. Nothing is written to Redis yet.
-local function checkOnce(key, policyAt, cost)
-  local replyLength, isTaking = Reply.length, cost > 0
+--
+-- Most checks are allowed, so the first attempt takes the cost from each limit at once. If a limit then denies it, a
+-- second attempt takes nothing. They share one call of decide(), because the linker copies its code for each call.
+local function runCheck(key, policyAt, cost)
+  local replyLength = Reply.length
+  local mode = { isCheck = true, isTaking = cost > 0, isHeld = false }
 
-  -- This loop runs twice at most.
-  while true do
-    local result = PlainKey.decide(policyAt, key.value, cost, { isCheck = true, isTaking = isTaking })
+  repeat
+    local result = PlainKey.decide(policyAt, key.value, cost, mode)
+    local needsSecondAttempt = false
 
-    if needsSecondStage(result, policyAt, cost) then
+    if result.isDeferred or mustReportHolds(result, policyAt, cost) then
       key.isDeferred = true
-      break
-    elseif not result.isAllowed and isTaking and result.value ~= key.value then
-      -- One limit denies, and another may have given its units. Decide again, and take nothing.
-      Reply.length, isTaking = replyLength, false
+    elseif mayBePartlyTaken(result, mode, key.value) then
+      Reply.rewindTo(replyLength)
+      mode.isTaking, needsSecondAttempt = false, true
     else
-      if result.isAllowed and cost >= 0 then
-        Reply.items[replyLength + 1] = Reply.items[replyLength + 1] + 1
+      if result.isAllowed and not isPeek(cost) then
+        markAsTaken(replyLength + 1)
       end
-
-      -- A new key that is still unused is not worth storing.
-      if cost > 0 and (key.value or result.newEnd > Call.now) then
-        key.value, key.newEnd = result.value, result.newEnd
-        key.oldEnd = key.oldEnd or result.oldEnd
+      if cost > 0 then
+        applyResult(key, result)
       end
-      break
     end
+  until not needsSecondAttempt
+end
+
+-- Returns the costs of a key's checks: either the only one, or the list of several.
+local function readCosts(costs)
+  if costs == ONE_CHECK_OF_COST_1 then
+    return 1, nil
+  elseif type(costs) == 'table' then
+    return nil, costs
   end
+  return costs, nil
 end
 
 -- Runs the checks of one key, and writes it once. If the key needs the second stage, returns true and changes nothing.
@@ -58,23 +90,16 @@ local function checkKey(policyAt, position, costs)
   local stored, replyLength = Call.values[position], Reply.length
   local key = { value = stored, isDeferred = false, oldEnd = nil, newEnd = nil }
 
-  local cost, costList, index = 1, nil, 1
-  if costs ~= true then
-    costList = type(costs) == 'table' and costs
-    cost = costList and costList[1] or costs
-  end
-
-  while true do
-    checkOnce(key, policyAt, cost)
-    if not costList or index == #costList or key.isDeferred then
+  local onlyCost, costList = readCosts(costs)
+  for index = 1, onlyCost and 1 or #costList do
+    runCheck(key, policyAt, onlyCost or costList[index])
+    if key.isDeferred then
       break
     end
-    index = index + 1
-    cost = costList[index]
   end
 
   if key.isDeferred then
-    Reply.length = replyLength
+    Reply.rewindTo(replyLength)
   elseif key.value ~= stored then
     Expiry.write(KEYS[position], key.value, key.newEnd, key.oldEnd, stored)
   end

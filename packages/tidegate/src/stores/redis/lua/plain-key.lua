@@ -1,10 +1,15 @@
--- Decides one key in the first stage of the script, straight from its stored string. Twin of algorithms/decide.ts.
+-- Decides one key in the first stage of the script (main.lua), straight from its stored string. Twin of
+-- algorithms/decide.ts.
 --
--- It handles a key that is new, or was last written under the same plain limits (buckets and windows):
+-- It handles a key that is new, or was last written under the same plain limits (buckets and windows). It builds the
+-- new value while it reads the old one, limit by limit:
 --
---   header of the policy | state of each limit, as 2, 3 or 6 doubles | optionally a ledger, see ledger.lua
+--   header of the policy | state of each limit, as doubles | optionally a ledger of reservations, see ledger.lua
 --
--- The linker inlines these functions and turns their tables into variables, so neither costs time. math.max() would.
+-- Any other key is deferred: it is left to the second stage.
+--
+-- The linker inlines these functions and turns their tables into variables, so neither costs time. That needs fixed
+-- indexes, so there are no loops over the numbers of a state.
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
@@ -20,16 +25,20 @@ local WindowCount = require('window-count')
 local PlainKey = {}
 
 local now = Call.now
-local isInRange = Numbers.isInRange
+local isInRange, later = Numbers.isInRange, Numbers.later
 
--- A state has no loops over its numbers, because only a table with fixed indexes becomes variables.
+-- The width of a state is the count of its numbers.
+local PAIR_WIDTH = 2 -- buckets and fixed windows
+local SLIDING_WIDTH = 3
+local CALENDAR_WIDTH = 6
+
 local function isValid(state, width)
   return (isInRange(state[1]) and isInRange(state[2]))
-    and (width < 3 or isInRange(state[3]))
-    and (width < 6 or isInRange(state[4]) and isInRange(state[5]) and isInRange(state[6]))
+    and (width < SLIDING_WIDTH or isInRange(state[3]))
+    and (width < CALENDAR_WIDTH or isInRange(state[4]) and isInRange(state[5]) and isInRange(state[6]))
 end
 
--- Reads the next `width` numbers of the old value into `state`. Gives up the result if they are malformed.
+-- Reads the next `width` numbers of the old value into `state`. Defers the key if they are malformed.
 local function readState(result, oldValue, state, width)
   if Numbers.fitIn(oldValue, result.offset, width) then
     state[1], state[2], state[3], state[4], state[5], state[6] =
@@ -39,18 +48,24 @@ local function readState(result, oldValue, state, width)
       return
     end
   end
-  result.value = nil
+  result.isDeferred = true
 end
 
--- Appends a state to the new value. Each struct.pack() copies and hashes the whole value, so a state of two numbers
--- waits in `pending` for the next one. That saves 2,000 instructions.
-local function writeState(result, pending, state, width, isLast)
+-- A limit has several items in its policy. A single item that is left can only be the flag "watch" (policies.lua).
+local function hasMoreLimits(cursor)
+  return cursor.limitAt < cursor.lastItemAt
+end
+
+-- Appends a state to the new value. Each struct.pack() copies and hashes the whole value, so a pair of numbers waits in
+-- the cursor, and is packed together with the next state. That saves 2,000 instructions.
+local function writeState(result, cursor, state, width)
   local format = string.rep('d', width)
-  if pending.first then
-    result.value = struct.pack('<c0dd' .. format, result.value, pending.first, pending.second, unpack(state, 1, width))
-    pending.first = nil
-  elseif width == 2 and not isLast then
-    pending.first, pending.second = state[1], state[2]
+  if cursor.unwritten1 then
+    result.value =
+      struct.pack('<c0dd' .. format, result.value, cursor.unwritten1, cursor.unwritten2, unpack(state, 1, width))
+    cursor.unwritten1 = nil
+  elseif width == PAIR_WIDTH and hasMoreLimits(cursor) then
+    cursor.unwritten1, cursor.unwritten2 = state[1], state[2]
   else
     result.value = struct.pack('<c0' .. format, result.value, unpack(state, 1, width))
   end
@@ -64,11 +79,11 @@ local function replyWithState(limit, state, width, isShort)
   end
 
   Reply.push(state[2])
-  if width == 3 then
+  if width == SLIDING_WIDTH then
     Reply.push(state[3])
-  elseif width == 6 and isShort and CalendarWindow.endsWithZeros(state) then
+  elseif width == CALENDAR_WIDTH and isShort and CalendarWindow.endsWithZeros(state) then
     Reply.push(-state[3])
-  elseif width == 6 then
+  elseif width == CALENDAR_WIDTH then
     Reply.push(state[3])
     Reply.push(state[4])
     Reply.push(state[5])
@@ -76,22 +91,61 @@ local function replyWithState(limit, state, width, isShort)
   end
 end
 
+-- Decides the limit at the cursor, and moves the cursor to the next one.
+local function decideLimit(result, cursor, oldValue, cost, mode)
+  -- plainLimit() is a directive of the linker (scripts/lua/README.md). It picks the algorithm by the code at `limitAt`,
+  -- and creates the limit from the items after it. The most frequent algorithm comes first.
+  local limitAt = cursor.limitAt
+  local algorithm, limit = plainLimit(Call.policies, limitAt, {
+    tb = TokenBucket.define,
+    lb = TokenBucket.define,
+    sw = SlidingWindow.define,
+    fw = FixedWindow.define,
+    cw = CalendarWindow.define,
+  })
+  cursor.limitAt = limitAt + (1 + algorithm.arity)
+
+  -- The state of a new key is all zeros.
+  local state = { 0, 0, 0, 0, 0, 0 }
+  if oldValue then
+    readState(result, oldValue, state, algorithm.width)
+    if result.isDeferred then
+      return
+    end
+    local oldEnd = algorithm.unusedFrom(limit, state)
+    result.oldEnd = later(oldEnd, result.oldEnd)
+  end
+
+  algorithm.advance(limit, state)
+  local waitUs = algorithm.wait(limit, state, cost)
+  if waitUs > 0 then
+    result.isAllowed = false
+  elseif mode.isTaking then
+    algorithm.take(limit, state, cost)
+  end
+
+  local newEnd = algorithm.unusedFrom(limit, state)
+  result.newEnd = later(newEnd, result.newEnd)
+  if algorithm.hasPeriods and mode.isHeld then
+    result.periodStart = later(state[WindowCount.START], result.periodStart)
+  end
+
+  replyWithState(limit, state, algorithm.width, mode.isCheck)
+  writeState(result, cursor, state, algorithm.width)
+end
+
 -- Copies the ledger of the old value to the new one. It keeps the key alive until its own end.
 local function keepLedger(result, oldValue)
   local ledgerEnd = Ledger.readEnd(oldValue, result.offset)
   if not (ledgerEnd and isInRange(ledgerEnd)) then
-    result.value = nil
+    result.isDeferred = true
     return
   end
 
   result.value = result.value .. string.sub(oldValue, result.offset)
   result.mayHaveHolds = ledgerEnd > now and Ledger.hasBody(oldValue, result.offset)
-  if ledgerEnd > result.oldEnd then
-    result.oldEnd = ledgerEnd
-  end
-  if ledgerEnd > result.newEnd then
-    result.newEnd = ledgerEnd
-  end
+  result.oldEnd = later(ledgerEnd, result.oldEnd)
+  result.newEnd = later(ledgerEnd, result.newEnd)
 end
 
 -- Decides all limits of a key, and appends their states to the reply. It writes nothing to Redis.
@@ -101,8 +155,9 @@ end
 function PlainKey.decide(policyAt, oldValue, cost, mode)
   local header = Policies.headerOf(policyAt)
   local result = {
-    value = header, -- the new value; nil if only the second stage can read the old one
+    isDeferred = false, -- if true, the other fields and the appended states are of no use
     isAllowed = true,
+    value = header, -- the new value
     oldEnd = 0, -- from this instant on, the old value is as good as none
     newEnd = now, -- the same for the new value
     offset = #header + 1, -- the next byte of the old value; in the end, the first of its ledger
@@ -110,65 +165,22 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
     periodStart = 0, -- the start of the newest fixed or calendar window
   }
 
-  -- A key with a block, another choice or other limits has another header.
+  -- A key with a block, another plan or other limits has another header.
   if oldValue and string.find(oldValue, header, 1, true) ~= 1 then
-    result.value = nil
+    result.isDeferred = true
   end
 
-  local pending = { first = nil, second = nil }
-  local limitAt, lastItemAt = Policies.firstLimitAt(policyAt), Policies.firstChecksAt(policyAt) - 1
-  while result.value do
-    -- The linker repeats the rest of this loop for each algorithm. The most frequent one comes first.
-    local algorithm, limit = plainLimit(Call.policies, limitAt, {
-      tb = TokenBucket.define,
-      lb = TokenBucket.define,
-      sw = SlidingWindow.define,
-      fw = FixedWindow.define,
-      cw = CalendarWindow.define,
-    })
-
-    -- Read the state. That of a new key is all zeros.
-    local state = { 0, 0, 0, 0, 0, 0 }
-    if oldValue then
-      readState(result, oldValue, state, algorithm.width)
-      if not result.value then
-        break
-      end
-      local oldEnd = algorithm.unusedFrom(limit, state)
-      if oldEnd > result.oldEnd then
-        result.oldEnd = oldEnd
-      end
-    end
-
-    -- Decide.
-    algorithm.advance(limit, state)
-    local waitUs = algorithm.wait(limit, state, cost)
-    if waitUs > 0 then
-      result.isAllowed = false
-    elseif mode.isTaking then
-      algorithm.take(limit, state, cost)
-    end
-
-    -- Report the new state.
-    local newEnd = algorithm.unusedFrom(limit, state)
-    if newEnd > result.newEnd then
-      result.newEnd = newEnd
-    end
-    if algorithm.hasPeriods and mode.isHeld and state[WindowCount.START] > result.periodStart then
-      result.periodStart = state[WindowCount.START]
-    end
-    replyWithState(limit, state, algorithm.width, mode.isCheck)
-
-    -- A limit has several items, so a single one that is left is the policy's "watch".
-    limitAt = limitAt + (1 + algorithm.arity)
-    local isLast = limitAt >= lastItemAt
-    writeState(result, pending, state, algorithm.width, isLast)
-    if isLast then
-      break
-    end
+  local cursor = {
+    limitAt = Policies.firstLimitAt(policyAt),
+    lastItemAt = Policies.firstChecksAt(policyAt) - 1,
+    unwritten1 = nil, -- see writeState()
+    unwritten2 = nil,
+  }
+  while hasMoreLimits(cursor) and not result.isDeferred do
+    decideLimit(result, cursor, oldValue, cost, mode)
   end
 
-  if oldValue and #oldValue >= result.offset and result.value then
+  if oldValue and #oldValue >= result.offset and not result.isDeferred then
     keepLedger(result, oldValue)
   end
   return result

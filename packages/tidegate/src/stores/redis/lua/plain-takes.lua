@@ -10,6 +10,7 @@ local CommandList = require('command-list')
 local Expiry = require('expiry')
 local Holds = require('holds')
 local Ledger = require('ledger')
+local Numbers = require('numbers')
 local PartAnswer = require('part-answer')
 local PlainKey = require('plain-key')
 local Policies = require('policies')
@@ -25,87 +26,138 @@ local LETTER = 'T'
 -- Offsets in the arguments of a reservation. take.lua describes them all.
 local RECORD_POSITION, RECORD_TTL_US, RECORD_REQUEST, RECORD_HASH = 3, 4, 5, 6
 
--- The writes wait in a flat list until all parts are allowed. It has three slots for each part, as the command has.
+-- The writes wait until all parts are allowed. They share one flat list, because a table for each would take time.
 local NEW_VALUE, NEW_END, OLD_END = 1, 2, 3
+local WRITE_SIZE = 3
 
--- Adds a hold of `cost` units to the ledger of a result's value. Gives up the result if that takes the second stage.
+-- Returns the command at an index of the list. Only a reservation has a `recordPosition`, which is in KEYS.
+local function readTake(commandAt)
+  local argumentsAt, argumentCount = CommandList.argumentsAt(commandAt), CommandList.argumentCount(commandAt)
+  local take = {
+    partsAt = CommandList.firstPartAt(commandAt),
+    argumentsAt = argumentsAt,
+    nextCommandAt = argumentsAt + argumentCount,
+    recordPosition = argumentCount > 0 and list[argumentsAt + RECORD_POSITION],
+    recordedParts = '', -- the parts for the record, as far as they are decided
+  }
+  return take
+end
+
+local function isReservation(take)
+  return take.recordPosition
+end
+
+local function argumentOf(take, offset)
+  return list[take.argumentsAt + offset]
+end
+
+local function canBeTaken(result)
+  return result.isAllowed and not result.isDeferred
+end
+
+-- Adds a hold of `cost` units to the ledger in a result of PlainKey.decide(), or defers the key to the second stage.
 local function addHold(result, oldValue, cost, ttlUs)
   local ledgerEnd, resetAt, oldEntries = Ledger.readWithoutRefunds(oldValue, result.offset)
   if not ledgerEnd then
-    result.value = nil
+    result.isDeferred = true
     return
   end
 
   local hold = { periodStart = result.periodStart, ends = Call.now + ttlUs, ttlUs = ttlUs }
   local entries, isAdded = Holds.change(oldEntries, hold, cost)
-  if hold.ends > ledgerEnd then
-    ledgerEnd = hold.ends
+  if not isAdded then
+    result.isDeferred = true
+    return
   end
-  if ledgerEnd > result.newEnd then
-    result.newEnd = ledgerEnd
-  end
+
+  ledgerEnd = Numbers.later(hold.ends, ledgerEnd)
+  result.newEnd = Numbers.later(ledgerEnd, result.newEnd)
 
   local states = oldValue and string.sub(result.value, 1, result.offset - 1) or result.value
   local ledgerHead = Ledger.encodeHead(ledgerEnd, resetAt, entries)
-  result.value = isAdded and states .. ledgerHead .. entries
+  result.value = states .. ledgerHead .. entries
 end
 
-local function writeParts(partsAt, argumentsAt, writes)
-  for partAt = partsAt, argumentsAt - 1, CommandList.PART_SIZE do
-    local position, slot = CommandList.positionOf(partAt), partAt - partsAt
-    local value = writes[slot + NEW_VALUE]
+-- Turns an allowed part into a reserved one: holds its units, completes its answer, and adds it to the record.
+local function reservePart(take, part, result)
+  addHold(result, part.oldValue, part.cost, argumentOf(take, RECORD_TTL_US))
+  if result.isDeferred then
+    return
+  end
+
+  Reply.push(result.periodStart)
+  local rules = Policies.splitHeader(Policies.headerOf(part.policyAt))
+  local recordedPart = Records.encodePart(KEYS[part.position], rules, part.cost, part.answerAt)
+  take.recordedParts = take.recordedParts .. recordedPart
+end
+
+-- Appends the answer for the part at `partAt`, and returns the result of PlainKey.decide() for its key.
+local function decidePart(take, partAt, policyAtByKey)
+  Reply.push(isReservation(take) and PartAnswer.TAKEN + PartAnswer.HAS_HOLD or PartAnswer.TAKEN)
+
+  local position = CommandList.positionOf(partAt)
+  local part = {
+    position = position,
+    cost = CommandList.costOf(partAt),
+    policyAt = policyAtByKey[position],
+    oldValue = values[position],
+    answerAt = Reply.length,
+  }
+  local mode = { isCheck = false, isTaking = true, isHeld = isReservation(take) }
+  local result = PlainKey.decide(part.policyAt, part.oldValue, part.cost, mode)
+
+  if isReservation(take) and canBeTaken(result) then
+    reservePart(take, part, result)
+  end
+  return result
+end
+
+local function writeKeys(take, writes)
+  local slot = 0
+  for partAt = take.partsAt, take.argumentsAt - 1, CommandList.PART_SIZE do
+    local position, value = CommandList.positionOf(partAt), writes[slot + NEW_VALUE]
     Expiry.write(KEYS[position], value, writes[slot + NEW_END], writes[slot + OLD_END], values[position])
     values[position] = value
+    slot = slot + WRITE_SIZE
   end
 end
 
--- Takes all parts of a command; with a `recordPosition`, it reserves them. Returns false, and changes nothing, if a
--- part is denied or needs the second stage.
-local function takeParts(partsAt, argumentsAt, policyAtByKey, recordPosition)
+local function writeRecord(take)
+  local record = {
+    position = take.recordPosition,
+    ttlUs = argumentOf(take, RECORD_TTL_US),
+    request = argumentOf(take, RECORD_REQUEST),
+    hash = argumentOf(take, RECORD_HASH),
+  }
+  Records.write(record, Records.ALLOWED, take.recordedParts)
+end
+
+-- Takes all parts of a command. Returns false, and changes nothing, if a part is denied or needs the second stage.
+local function takeParts(take, policyAtByKey)
   local replyLength, isTaken = Reply.length, true
-  local ttlUs = recordPosition and list[argumentsAt + RECORD_TTL_US]
-  local writes = { nil, nil, nil, nil, nil, nil } -- room for two parts
-  local recordedParts = ''
+  local writes, slot = { nil, nil, nil, nil, nil, nil }, 0 -- room for two parts
 
   Reply.push(Reply.DONE)
-  for partAt = partsAt, argumentsAt - 1, CommandList.PART_SIZE do
-    local position, cost = CommandList.positionOf(partAt), CommandList.costOf(partAt)
-    local policyAt, oldValue = policyAtByKey[position], values[position]
-
-    Reply.push(recordPosition and PartAnswer.TAKEN + PartAnswer.HAS_HOLD or PartAnswer.TAKEN)
-    local answerAt = Reply.length
-    local mode = { isCheck = false, isTaking = true, isHeld = recordPosition }
-    local result = PlainKey.decide(policyAt, oldValue, cost, mode)
-    if recordPosition and result.value and result.isAllowed then
-      addHold(result, oldValue, cost, ttlUs)
-    end
-    if not (result.value and result.isAllowed) then
+  for partAt = take.partsAt, take.argumentsAt - 1, CommandList.PART_SIZE do
+    local result = decidePart(take, partAt, policyAtByKey)
+    if not canBeTaken(result) then
       isTaken = false
       break
     end
 
-    if recordPosition then
-      Reply.push(result.periodStart)
-      local rules = Policies.splitHeader(Policies.headerOf(policyAt))
-      local recordedPart = Records.encodePart(KEYS[position], rules, cost, answerAt)
-      recordedParts = recordedParts .. recordedPart
-    end
-
-    local slot = partAt - partsAt
     writes[slot + NEW_VALUE] = result.value
     writes[slot + NEW_END] = result.newEnd
     writes[slot + OLD_END] = result.oldEnd
+    slot = slot + WRITE_SIZE
   end
 
   if isTaken then
-    writeParts(partsAt, argumentsAt, writes)
-    if recordPosition then
-      local request, hash = list[argumentsAt + RECORD_REQUEST], list[argumentsAt + RECORD_HASH]
-      local record = { position = recordPosition, ttlUs = ttlUs, request = request, hash = hash }
-      Records.write(record, Records.ALLOWED, recordedParts)
+    writeKeys(take, writes)
+    if isReservation(take) then
+      writeRecord(take)
     end
   else
-    Reply.length = replyLength
+    Reply.rewindTo(replyLength)
   end
   return isTaken
 end
@@ -121,18 +173,17 @@ function PlainTakes.run(policyAtByKey)
   local commandAt = Call.FIRST_COMMAND
 
   while policyAtByKey and list[commandAt] == LETTER do
-    local argumentsAt, argumentCount = CommandList.argumentsAt(commandAt), CommandList.argumentCount(commandAt)
-    local recordPosition = argumentCount > 0 and list[argumentsAt + RECORD_POSITION]
-    local isRetry = recordPosition and values[recordPosition]
+    local take = readTake(commandAt)
+    local isRetry = isReservation(take) and values[take.recordPosition]
     if isRetry then
       break
     end
 
-    local isTaken = takeParts(CommandList.firstPartAt(commandAt), argumentsAt, policyAtByKey, recordPosition)
+    local isTaken = takeParts(take, policyAtByKey)
     if not isTaken then
       break
     end
-    commandAt = argumentsAt + argumentCount
+    commandAt = take.nextCommandAt
   end
   return commandAt
 end

@@ -74,8 +74,7 @@ local function addLimit(policy, at)
     policy.hasCounts = true
   end
   if limit.suffix then
-    -- Each key gets a view of this limit, with the name of its own log or permits. See keys.lua.
-    policy.hasEntries, limit.__index = true, limit
+    policy.hasEntries = true
   end
   return at + 1 + algorithm.arity
 end

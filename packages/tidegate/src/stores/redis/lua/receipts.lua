@@ -6,6 +6,7 @@
 --
 -- This file reads them from the record of a reservation. Twin of carryReceipt() in algorithms/changed-limits.ts.
 
+local CalendarWindow = require('calendar-window/arithmetic')
 local Counts = require('counts')
 local Numbers = require('numbers')
 local PartAnswer = require('part-answer')
@@ -14,43 +15,17 @@ local SameLimit = require('same-limit')
 
 local Receipts = {}
 
-local function offsetAfter(count)
-  return 1 + Numbers.BYTES * count
-end
-
--- Reads the marks and the lacking units from a recorded answer, see part-answer.lua. `limits` are those of its take,
--- and `width` is the count of numbers in their states.
-local function readMarks(recordedPart, limits, width)
-  local answer, marks = recordedPart.answer, { nil }
-
-  if PartAnswer.hasFlag(recordedPart.flags, PartAnswer.DETAILS) then
-    local lacking = {}
-    for index = 1, #limits do
-      local units, mark = struct.unpack('<dd', answer, offsetAfter(PartAnswer.countBeforeUnits(width, index)))
-      marks[index], lacking[index] = mark, recordedPart.cost - units
-    end
-    return marks, lacking
-  end
-
-  local countBefore = 1 -- the flags
-  for index = 1, #limits do
-    local algorithm = limits[index].algorithm
-    marks[index] = struct.unpack('<d', answer, offsetAfter(countBefore + algorithm.mark - 1))
-    countBefore = countBefore + algorithm.width
-  end
-  return marks, nil
-end
-
--- A mark is void if units now return at another pace. It is negated if the windows of a calendar have moved.
+-- Returns the mark for a changed limit. If units now return at another pace, the old mark says nothing, and they count
+-- as the units taken last.
 local function carryMark(oldLimit, mark, limit)
   if not SameLimit.hasSamePace(oldLimit, limit) then
     return Numbers.NEVER
   end
   local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
-  return hasMoved and -mark or mark
+  return hasMoved and CalendarWindow.markAsMoved(mark) or mark
 end
 
--- Like readMarks(), for a take under other limits. Only a limit that has kept its count gets units back.
+-- Like PartAnswer.readMarks(), for a take under other limits. Only a limit that has kept its count gets units back.
 local function carryReceipt(recordedPart, policy)
   local oldCounts = Counts.emptyOf(recordedPart.rules)
   if not oldCounts then
@@ -61,7 +36,7 @@ local function carryReceipt(recordedPart, policy)
   for index, count in ipairs(oldCounts) do
     oldLimits[index], oldWidth = count.limit, oldWidth + count.limit.algorithm.width
   end
-  local oldMarks, oldLacking = readMarks(recordedPart, oldLimits, oldWidth)
+  local oldMarks, oldLacking = PartAnswer.readMarks(recordedPart, oldLimits, oldWidth)
 
   Rules.nameLimits(policy)
   local kept = SameLimit.keptCounts(oldCounts, policy.limits)
@@ -72,6 +47,7 @@ local function carryReceipt(recordedPart, policy)
       marks[index] = carryMark(count.limit, oldMarks[count.index], limit)
       lacking[index] = oldLacking and oldLacking[count.index] or 0
     else
+      -- This limit never gave the units, so it lacks them all, and its mark is not read.
       marks[index], lacking[index] = 0, recordedPart.cost
     end
   end
@@ -82,7 +58,7 @@ local function findMarks(recordedPart, policy)
   if recordedPart.rules ~= policy.rules then
     return carryReceipt(recordedPart, policy)
   end
-  local marks, lacking = readMarks(recordedPart, policy.limits, policy.width)
+  local marks, lacking = PartAnswer.readMarks(recordedPart, policy.limits, policy.width)
   return marks, lacking
 end
 

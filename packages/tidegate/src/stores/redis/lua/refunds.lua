@@ -4,6 +4,10 @@
 -- earlier, and their receipts must allow for that, or they would free the units of other requests. So a mark is a
 -- position on a timeline that refunds do not move: the position of an instant is the instant plus all refunds so far.
 --
+-- Example, in seconds from now: A takes 3, and gets the mark 3. B takes 2, and gets the mark 5. A gives all back, which
+-- is a refund of size 3 at position 3. The mark of B lies behind it, and now stands for the instant 5 - 3 = 2. If C
+-- then takes 1, the bucket is full at the instant 3, and C gets the mark 3 + 3 = 6.
+--
 -- The refunds of one limit are a table. All its numbers are microseconds:
 --   passed      the sum of the refunds whose position has passed, or is no longer kept
 --   positions   the positions of the others, in ascending order
@@ -55,6 +59,7 @@ function Refunds.instantOf(refunds, position)
 end
 
 -- Returns the mark of the units just taken, after which the bucket is full at the instant `fullAt`.
+-- Forgets the positions if one lies behind that mark, which would be out of order.
 function Refunds.markTaken(refunds, fullAt)
   local position = Refunds.positionOf(refunds, fullAt)
 
@@ -81,6 +86,11 @@ local function joinNearest(positions, sizes)
   table.remove(sizes, nearest)
 end
 
+-- Returns the instant at which all units before the first refund have returned. Its position then no longer matters.
+local function instantOfFirst(refunds)
+  return refunds.positions[1] - refunds.passed - refunds.sizes[1]
+end
+
 -- Adds a refund. The units behind its position return earlier by its size.
 function Refunds.add(refunds, position, size)
   local positions, sizes = refunds.positions, refunds.sizes
@@ -92,8 +102,7 @@ function Refunds.add(refunds, position, size)
   table.insert(positions, index, position)
   table.insert(sizes, index, size)
 
-  -- Once all units before a refund have returned, its position no longer matters.
-  while positions[1] and positions[1] - refunds.passed - sizes[1] <= Call.now do
+  while positions[1] and instantOfFirst(refunds) <= Call.now do
     refunds.passed = refunds.passed + sizes[1]
     table.remove(positions, 1)
     table.remove(sizes, 1)

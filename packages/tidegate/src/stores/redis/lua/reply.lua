@@ -31,7 +31,6 @@ local WAIT_FOREVER = -1
 -- A table that grows is copied. The nils make room for the answer to one check.
 Reply.items = { Call.now, nil, nil, nil, nil }
 
--- To take back an answer, reduce this length. The answer that replaces it overwrites its items.
 Reply.length = 1
 
 Reply.hasSkippedCount = false
@@ -39,6 +38,11 @@ Reply.hasSkippedCount = false
 function Reply.push(item)
   Reply.length = Reply.length + 1
   Reply.items[Reply.length] = item
+end
+
+-- Takes back the items after the first `length`. They stay in the table until the next answer overwrites them.
+function Reply.rewindTo(length)
+  Reply.length = length
 end
 
 -- Redis turns each number into an integer, so infinity needs a code.

@@ -20,6 +20,9 @@ local Reply = require('reply')
 
 local Reservations = {}
 
+-- What an extension finds in a record. It is lost if it was settled, or if one of its permits has ended.
+local NOTHING_RESERVED, EXTENDED, LOST = 0, 1, 2
+
 local function indexByKeyName(parts)
   local byName = {}
   for _, part in ipairs(parts) do
@@ -152,16 +155,15 @@ local function hasLostPermit(recorded, holdsPermit)
     and not holdsPermit[recorded.part]
 end
 
--- Restarts the ttl of the record at a position in KEYS. Returns whether it has reserved anything, and whether that is
--- lost: it was settled, or one of its permits has ended.
+-- Restarts the ttl of the record at a position in KEYS. Returns NOTHING_RESERVED, EXTENDED or LOST.
 local function extendRecord(position, parts, holdsPermit)
   local record = Records.read(position)
   local recordedParts = matchParts(record, parts)
   if not recordedParts then
-    return false, false
+    return NOTHING_RESERVED
   end
   if record.status == Records.SETTLED then
-    return true, true
+    return LOST
   end
 
   local isLost = false
@@ -172,32 +174,49 @@ local function extendRecord(position, parts, holdsPermit)
     end
   end
   Records.setStatusAndEnd(position, Records.ALLOWED, Call.now + record.ttlUs)
-  return true, isLost
+  return isLost and LOST or EXTENDED
 end
 
--- Restarts the ttl of a reservation's permits and records. It is done if a record is open and no permit is lost.
--- If all limits are concurrency limits (`hasOnlyPermits`), it needs no record, but a permit for each cost above 0.
-function Reservations.extend(parts, permitId, hasOnlyPermits)
-  local holdsPermit, hasAnyPermit, lacksPermit = {}, false, false
-  for _, part in ipairs(parts) do
-    holdsPermit[part] = Permits.extend(part.position, permitId)
-    if holdsPermit[part] then
-      hasAnyPermit = true
-    elseif part.cost > 0 then
-      lacksPermit = true
-    end
-  end
-
-  local hasRecord, isAnyLost = false, false
+-- Like extendRecord(), for all records of a reservation. If one is lost, the whole reservation is.
+local function extendRecords(parts, holdsPermit)
+  local outcome = NOTHING_RESERVED
   for _, part in ipairs(parts) do
     if part.recordPosition then
-      local isFound, isLost = extendRecord(part.recordPosition, parts, holdsPermit)
-      hasRecord, isAnyLost = hasRecord or isFound, isAnyLost or isLost
+      local found = extendRecord(part.recordPosition, parts, holdsPermit)
+      if outcome == NOTHING_RESERVED or found == LOST then
+        outcome = found
+      end
     end
   end
+  return outcome
+end
 
-  local hasAllPermits = hasOnlyPermits and hasAnyPermit and not lacksPermit
-  local isDone = not isAnyLost and (hasRecord or hasAllPermits)
+-- Whether there is a permit at all, and one for each cost above 0.
+local function hasAllPermits(parts, holdsPermit)
+  local hasAny = false
+  for _, part in ipairs(parts) do
+    if part.cost > 0 and not holdsPermit[part] then
+      return false
+    end
+    hasAny = hasAny or holdsPermit[part]
+  end
+  return hasAny
+end
+
+-- Restarts the ttl of a reservation's permits and records. If all its limits are concurrency limits (`hasOnlyPermits`),
+-- it needs no record, and its permits alone decide whether it is still open.
+function Reservations.extend(parts, permitId, hasOnlyPermits)
+  local holdsPermit = {}
+  for _, part in ipairs(parts) do
+    holdsPermit[part] = Permits.extend(part.position, permitId)
+  end
+
+  local outcome = extendRecords(parts, holdsPermit)
+  local isDone = outcome == EXTENDED
+  if outcome == NOTHING_RESERVED and hasOnlyPermits then
+    isDone = hasAllPermits(parts, holdsPermit)
+  end
+
   Reply.push(isDone and Reply.DONE or Reply.DENIED)
   Answers.pushStates(parts)
 end

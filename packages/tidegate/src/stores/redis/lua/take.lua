@@ -84,7 +84,7 @@ local function recordDenial(record, recordedParts, waitUs, hasHeldUnits)
   Records.write(shortened, Records.DENIED, recordedParts)
 end
 
--- Returns whether the take is allowed, and the delays of Waits.ofParts(). Returns nothing for a retry.
+-- Returns whether the take is allowed, and the delays of Waits.decide(). Returns nothing for a retry.
 function Take.run(parts, ...)
   local options = readOptions(...)
   local isRetry = answerRetry(parts, options)
@@ -93,7 +93,7 @@ function Take.run(parts, ...)
   end
 
   local record, waiter = options.record, options.waiter
-  local waitUs, delays = Waits.ofParts(parts, waiter)
+  local waitUs, delays = Waits.decide(parts, waiter)
   local isAllowed = waitUs == 0
   if waiter then
     OldestWaiters.update(waiter, isAllowed)

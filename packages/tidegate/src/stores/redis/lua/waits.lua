@@ -1,4 +1,5 @@
--- Finds out how long the parts of a take must wait. Twin of memory/memory-take.ts.
+-- Decides how long the parts of a take must wait, and starts the blocks that a denial causes.
+-- Twin of memory/memory-take.ts.
 --
 -- A policy may count several units, such as requests and tokens. Each unit is then a part with a Redis key of its own,
 -- but they all belong to one caller, and so must share a denial in shadow mode, and a block.
@@ -37,11 +38,8 @@ local function mayStartBlock(key, caller)
   return key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < Numbers.NEVER
 end
 
--- Lets the units of each caller share a denial, by extending their `delays`. In shadow mode, none of them is taken
--- then. If the policy blocks, a certain excess of one unit blocks them all.
-local function joinUnits(parts, delays)
-  local callers = summarizeCallers(parts, delays)
-
+-- Sets `hasCertainExcess` for each caller whose denial rests on no estimate, see certain-excess.lua.
+local function tallyDenials(parts, delays, callers)
   for index, part in ipairs(parts) do
     local key, caller = Keys.forChange(part.position), callers[index]
     local waits = delays[index] and delays[index].waits
@@ -50,7 +48,11 @@ local function joinUnits(parts, delays)
       caller.hasCertainExcess = caller.hasCertainExcess or isCertain
     end
   end
+end
 
+-- Lets the units of each caller share a denial, by extending their `delays`. In shadow mode, none of them is taken
+-- then. If the policy blocks, a certain excess of one unit blocks them all.
+local function shareDenials(parts, delays, callers)
   for index, part in ipairs(parts) do
     local key, caller = Keys.forChange(part.position), callers[index]
     local blockUs = key.policy.blockUs
@@ -88,7 +90,7 @@ end
 
 -- Returns the wait of a whole take, which is 0 if it is allowed. Parts in shadow mode do not count for it.
 -- If any part has a delay (see KeyState.peek()), also returns the delays by part. This may start blocks.
-function Waits.ofParts(parts, waiter)
+function Waits.decide(parts, waiter)
   local delays, hasSharedDenial = nil, false
 
   for index = 1, #parts do
@@ -110,7 +112,9 @@ function Waits.ofParts(parts, waiter)
   end
 
   if hasSharedDenial then
-    joinUnits(parts, delays)
+    local callers = summarizeCallers(parts, delays)
+    tallyDenials(parts, delays, callers)
+    shareDenials(parts, delays, callers)
   end
   return longestWait(parts, delays), delays
 end
