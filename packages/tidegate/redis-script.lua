@@ -26,20 +26,18 @@ for position = 1, #values do
   if costs then
     local stored, replyLength = values[position], length
     local key_value, key_isDeferred, key_oldEnd, key_newEnd = stored, false, nil, nil
-    local onlyCost, costList
+    local cost, costList
     repeat
       if costs == true then
-        onlyCost, costList = 1, nil
-        break
-      elseif type(costs) == 'table' then
-        onlyCost, costList = nil, costs
+        cost, costList = 1, nil
         break
       end
-      onlyCost, costList = costs, nil
+      local costList2 = type(costs) == 'table' and costs
+      cost, costList = costList2 and costList2[1] or costs, costList2
     until true
-    for index = 1, onlyCost and 1 or #costList do
+    local index = 1
+    repeat
       do
-        local cost = onlyCost or costList[index]
         local replyLength2 = length
         local mode_isTaking = cost > 0
         repeat
@@ -429,8 +427,9 @@ for position = 1, #values do
           end
         until not needsSecondAttempt
       end
-      if key_isDeferred then break end
-    end
+      index = index + 1
+      cost = costList and costList[index]
+    until not cost or key_isDeferred
     if key_isDeferred then
       length = replyLength
     elseif key_value ~= stored then
@@ -975,9 +974,9 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 78 then
+    if n <= 77 then
       if n <= 46 then
         if n <= 30 then
           if n <= 22 then
@@ -990,7 +989,7 @@ if nextKey or list and list[commandAt] then
                       local header = policies[policyAt2 + 1]
                       local choiceEnd = find(header, '@', 1, true) or 0
                       local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[104](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[102](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                       local at, checksAt2 = policyAt2 + 2, policyAt2 + policies[policyAt2]
                       while at < checksAt2 do
                         local item = policies[at]
@@ -1016,7 +1015,10 @@ if nextKey or list and list[commandAt] then
                           else
                             policy.hasCounts = true
                           end
-                          if limit.suffix then policy.hasEntries = true end
+                          if limit.suffix then
+                            policy.hasEntries = true
+                            limit.__index = limit
+                          end
                           local nextAt = at + 1 + algorithm.arity
                           at = nextAt
                         end
@@ -1037,9 +1039,9 @@ if nextKey or list and list[commandAt] then
                         local costs = checksByKey[position]
                         if type(costs) == 'table' then
                           for _2, cost in ipairs(costs) do
-                            F[89](position, cost) -- checkOnce
+                            F[87](position, cost) -- checkOnce
                           end
-                        elseif costs then F[89](position, costs == true and 1 or costs) end -- checkOnce
+                        elseif costs then F[87](position, costs == true and 1 or costs) end -- checkOnce
                       end
                     end
                   end
@@ -1052,28 +1054,28 @@ if nextKey or list and list[commandAt] then
                         run = F[9] -- Take.run
                         break
                       elseif letter == 's' then
-                        run = F[71] -- Reservations.settle
+                        run = F[70] -- Reservations.settle
                         break
                       elseif letter == 'c' then
-                        run = F[141] -- TakeOrCharge.run
+                        run = F[139] -- TakeOrCharge.run
                         break
                       elseif letter == 'e' then
-                        run = F[73] -- Reservations.extend
+                        run = F[71] -- Reservations.extend
                         break
                       elseif letter == 'g' then
-                        run = F[100] -- Give.run
+                        run = F[98] -- Give.run
                         break
                       elseif letter == 'z' then
-                        run = F[125] -- ResetKey.run
+                        run = F[123] -- ResetKey.run
                         break
                       elseif letter == 'b' then
-                        run = F[90] -- blockKey
+                        run = F[88] -- blockKey
                         break
                       elseif letter == 'u' then
-                        run = F[142] -- Usage.run
+                        run = F[140] -- Usage.run
                         break
                       end
-                      run = F[91] -- peekKeys
+                      run = F[89] -- peekKeys
                     until true
                     local parts = { nil }
                     local partAt = commandAt2 + 3
@@ -1090,9 +1092,9 @@ if nextKey or list and list[commandAt] then
                     end
                     local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                     local nextAt = argumentsAt + list[commandAt2 + 2]
-                    local levelsBefore = hasAnyThresholds and F[102](parts) -- Levels.ofParts
+                    local levelsBefore = hasAnyThresholds and F[100](parts) -- Levels.ofParts
                     run(parts, unpack(list, argumentsAt, nextAt - 1))
-                    if levelsBefore then F[103](levelsBefore, F[102](parts)) end -- Levels.push, Levels.ofParts
+                    if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
                     commandAt2 = nextAt
                   end
                   for position = 1, #byKey do
@@ -1100,7 +1102,7 @@ if nextKey or list and list[commandAt] then
                       repeat
                         local key = changed[position]
                         local value, neededUntil = key.policy.header, 0
-                        if key.metadata ~= key.policy.metadata then value, neededUntil = F[108](key) end -- Metadata.encodeHeader
+                        if key.metadata ~= key.policy.metadata then value, neededUntil = F[106](key) end -- Metadata.encodeHeader
                         local limits = key.policy.limits
                         for index = 1, #limits do
                           value = value .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1111,7 +1113,7 @@ if nextKey or list and list[commandAt] then
                         elseif now < ledger.ends then
                           local ledger2 = key.ledger
                           local refunds = ledger2.refunds
-                          if refunds and type(refunds) ~= 'string' then refunds = F[123](refunds, key.policy) end -- Refunds.encode
+                          if refunds and type(refunds) ~= 'string' then refunds = F[121](refunds, key.policy) end -- Refunds.encode
                           local ends = ledger2.ends
                           local resetAt = ledger2.resetAt
                           local entries = ledger2.entries
@@ -1165,7 +1167,6 @@ if nextKey or list and list[commandAt] then
                         local limit = limits[index]
                         if limit.suffix then
                           local own = { entries = key.name .. limit.suffix, isReadOnly = isPeek, skip = 0, mayLackExpiry = false }
-                          limit.__index = limit
                           limits[index] = setmetatable(own, limit)
                         end
                       end
@@ -1208,20 +1209,20 @@ if nextKey or list and list[commandAt] then
                       key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                       isRead = true
                     until true
-                    if isRead or F[57](key) then return key end -- readUnusualValue
+                    if isRead or F[56](key) then return key end -- readUnusualValue
                     hasSkippedCount = true
                   end
                   key.states, key.metadata = { nil }, NONE
                   for index = 1, #key.limits do
                     local limit = key.limits[index]
-                    key.states[index] = F[59](limit.algorithm.width) -- Numbers.zeros
-                    if limit.entries and not isPeek then F[51](limit.entries) end -- Entries.delete
+                    key.states[index] = F[58](limit.algorithm.width) -- Numbers.zeros
+                    if limit.entries and not isPeek then F[50](limit.entries) end -- Entries.delete
                   end
                   return key
                 end
                 F[4] = function(text, offset, count, format) -- Numbers.read
                   if count > 7000 then return nil end
-                  local numbers = { unpackNumbers(format or F[58](count), text, offset) } -- Numbers.formatOf
+                  local numbers = { unpackNumbers(format or F[57](count), text, offset) } -- Numbers.formatOf
                   numbers[count + 1] = nil
                   for index = 1, count do
                     local number = numbers[index]
@@ -1237,7 +1238,7 @@ if nextKey or list and list[commandAt] then
                     local algorithm = limit.algorithm
                     algorithm.advance(limit, state)
                     local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[46](limit, state, cost)) end -- TokenBucket.waitForSlot
+                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[45](limit, state, cost)) end -- TokenBucket.waitForSlot
                     if waitUs > 0 then
                       waits = waits or {}
                       waits[index] = waitUs
@@ -1249,7 +1250,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[6] = function(key, flags, details) -- PartAnswer.push
                   local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[53](key) or 0 -- Holds.heldUnits
+                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[52](key) or 0 -- Holds.heldUnits
                   if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                   length = length + 1
                   items[length] = flags
@@ -1281,7 +1282,7 @@ if nextKey or list and list[commandAt] then
                     local waits, units = details.waits, details.units
                     for index, limit in ipairs(key.policy.limits) do
                       local mark = units and key.states[index][limit.algorithm.mark] or 0
-                      if details.refunds and limit.isTokenBucket then mark = F[119](details.refunds[index], mark) end -- Refunds.markTaken
+                      if details.refunds and limit.isTokenBucket then mark = F[117](details.refunds[index], mark) end -- Refunds.markTaken
                       do
                         local waitUs = waits and waits[index] or 0
                         do
@@ -1313,11 +1314,11 @@ if nextKey or list and list[commandAt] then
                   elseif code == 'fw' then
                     algorithm = F[34]() -- FixedWindow.define
                   elseif code == 'sw' then
-                    algorithm = F[44]() -- SlidingWindow.define
+                    algorithm = F[43]() -- SlidingWindow.define
                   elseif code == 'cw' then
                     algorithm = F[22]() -- CalendarWindow.define
                   elseif code == 'sl' then
-                    algorithm = F[42]() -- SlidingLog.define
+                    algorithm = F[41]() -- SlidingLog.define
                   elseif code == 'cc' then
                     algorithm = F[30]() -- Concurrency.define
                   else
@@ -1351,15 +1352,15 @@ if nextKey or list and list[commandAt] then
                       options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
                       break
                     end
-                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[66](position, ttlUs, request, hash), isReservation, waiter and F[111](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[65](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
                   until true
                   local isRetry
                   repeat
-                    if options_record and values[options_record.position] and F[80](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                    if options_record and values[options_record.position] and F[78](parts, options_record, options_permit) then -- Answers.repeatRecorded
                       isRetry = true
                       break
                     end
-                    isRetry = options_permit and not options_isNewPermit and F[81](parts, options_permit) -- Answers.repeatHeld
+                    isRetry = options_permit and not options_isNewPermit and F[79](parts, options_permit) -- Answers.repeatHeld
                   until true
                   if isRetry then return end
                   local waitUs, delays
@@ -1369,7 +1370,7 @@ if nextKey or list and list[commandAt] then
                       local part = parts[index]
                       local key = F[2](part.position) -- Keys.forChange
                       local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
-                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[74](options_waiter, index, delay) end -- yieldToOlder
+                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[72](options_waiter, index, delay) end -- yieldToOlder
                       if delay then
                         delays2 = delays2 or {}
                         delays2[index] = delay
@@ -1405,7 +1406,7 @@ if nextKey or list and list[commandAt] then
                                   doubt = nil
                                   break
                                 end
-                                local held = F[53](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                                local held = F[52](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                                 if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
                                   doubt = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                                   break
@@ -1421,7 +1422,7 @@ if nextKey or list and list[commandAt] then
                                 end
                                 doubt = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                               until true
-                              local total = doubt and F[82](key, doubt) -- addToTally
+                              local total = doubt and F[80](key, doubt) -- addToTally
                               if not doubt or total > limit.capacity then isCertain = true end
                             end
                           end
@@ -1435,7 +1436,7 @@ if nextKey or list and list[commandAt] then
                           local delay = delays2[index] or { waitUs = 0 }
                           delay.blockedUs = caller.blockedUs
                           if blockUs > 0 and caller.hasCertainExcess then
-                            F[109](key, blockUs) -- Metadata.block
+                            F[107](key, blockUs) -- Metadata.block
                             delay.blockedUs = blockUs
                           end
                           delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -1443,12 +1444,12 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                     end
-                    waitUs, delays = F[75](parts, delays2), delays2 -- longestWait
+                    waitUs, delays = F[73](parts, delays2), delays2 -- longestWait
                   until true
                   local isAllowed = waitUs == 0
                   if options_waiter then
                     for _2, place in ipairs(options_waiter.places) do
-                      local oldest = F[112](place) -- readOldest
+                      local oldest = F[110](place) -- readOldest
                       local isOwn = oldest and oldest.limiterId == options_waiter.limiterId
                       if isAllowed then
                         if isOwn then
@@ -1519,7 +1520,7 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                     else
-                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[113](options_waiter, index) -- OldestWaiters.isBehind
+                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[111](options_waiter, index) -- OldestWaiters.isBehind
                       local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                     end
@@ -1532,7 +1533,7 @@ if nextKey or list and list[commandAt] then
                       local recordedParts2 = table.concat(recordedParts)
                       local wholeMsInUs = 1000 * math.ceil(waitUs / 1000)
                       local ttlUs = math.min(options_record.ttlUs, wholeMsInUs, hasHeldUnits and 1000000 or 10000000)
-                      local shortened = F[66](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                      local shortened = F[65](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                       F[12](shortened, 'D', recordedParts2) -- Records.write
                     end
                   end
@@ -1543,12 +1544,12 @@ if nextKey or list and list[commandAt] then
                   for index = 1, #limits do
                     local limit, state = limits[index], states[index]
                     local units, take = cost, limit.algorithm.take
-                    if limit.isSoft then units, take = F[54](limit, state, cost), limit.algorithm.charge end -- ownUnits
+                    if limit.isSoft then units, take = F[53](limit, state, cost), limit.algorithm.charge end -- ownUnits
                     if units > 0 then take(limit, state, units, permit) end
                     if unitsByLimit then unitsByLimit[index] = units end
                   end
                   local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[110](key) end -- Metadata.storeChoice
+                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[108](key) end -- Metadata.storeChoice
                 end
               else
                 F[11] = function(keyName, rules, cost, answerAt) -- Records.encodePart
@@ -1559,7 +1560,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(record, status, encodedParts) -- Records.write
                   local ttlUs = record.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
-                  F[68](record.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[67](record.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1605,7 +1606,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[122](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[120](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1641,7 +1642,7 @@ if nextKey or list and list[commandAt] then
                     return waitUs > 0 and waitUs or 0
                   end, take = F[18], charge = function(limit, state, count) -- takeFromBucket
                     local used = F[19](limit, state) -- consumedOfBucket
-                    local charged = math.min(count, math.min(2 * limit.capacity, F[45](limit)) - used) -- maxUnits
+                    local charged = math.min(count, math.min(2 * limit.capacity, F[44](limit)) - used) -- maxUnits
                     if charged > 0 then
                       F[18](limit, state, charged) -- takeFromBucket
                       local ceiling = math.max(used + charged, limit.capacity)
@@ -1650,7 +1651,7 @@ if nextKey or list and list[commandAt] then
                   end, give = function(limit, state, count, mark, isRollback)
                     local isUnusedLastSlot = isRollback and mark == state[1] and limit.wholeUs > 0
                     if not (limit.isTokenBucket or isUnusedLastSlot) then return 0 end
-                    local given = count <= limit.capacity and count or math.min(count, F[45](limit)) -- maxUnits
+                    local given = count <= limit.capacity and count or math.min(count, F[44](limit)) -- maxUnits
                     local parts = given * limit.partUs
                     local part = parts % limit.units
                     local givenUs, givenPart = given * limit.wholeUs + (parts - part) / limit.units, part
@@ -1736,18 +1737,18 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[48], charge = F[49], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[47], charge = F[48], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
                     state[2], state[5] = state[2] - given, state[5] - given
                   else
-                    F[50](limit, state, units, start) -- WindowCount.give
+                    F[49](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
@@ -1929,7 +1930,7 @@ if nextKey or list and list[commandAt] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                   return state[1] + limit.windowUs - now
-                end, take = F[48], charge = F[49], give = F[50], consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                end, take = F[47], charge = F[48], give = F[49], consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                   return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
@@ -1972,7 +1973,7 @@ if nextKey or list and list[commandAt] then
               if limit.isReadOnly then
                 limit.skip = 2 ^ 31
               else
-                F[51](limit.entries) -- Entries.delete
+                F[50](limit.entries) -- Entries.delete
               end
             end
           end
@@ -2017,18 +2018,7 @@ if nextKey or list and list[commandAt] then
               end
             end
           elseif n <= 41 then
-            F[41] = function(limit, index, instant, units) -- setEntryUnits
-              if units > 0 then
-                call('LSET', limit.entries, index, pack('<dd', instant, units))
-              elseif index == -1 then
-                call('RPOP', limit.entries)
-              else
-                call('LSET', limit.entries, index, 'given')
-                call('LREM', limit.entries, -1, 'given')
-              end
-            end
-          else
-            F[42] = function() -- SlidingLog.define
+            F[41] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
               end, parseRule = function(rule, numbersIn)
@@ -2080,7 +2070,17 @@ if nextKey or list and list[commandAt] then
                       if not entry then break end
                       local instant, entryUnits = unpackNumbers('<dd', entry)
                       local given = math.min(left, entryUnits)
-                      F[41](limit, -1, instant, entryUnits - given) -- setEntryUnits
+                      do
+                        local units2 = entryUnits - given
+                        if units2 > 0 then
+                          call('LSET', limit.entries, -1, pack('<dd', instant, units2))
+                        elseif -1 == -1 then
+                          call('RPOP', limit.entries)
+                        else
+                          call('LSET', limit.entries, -1, 'given')
+                          call('LREM', limit.entries, -1, 'given')
+                        end
+                      end
                       state[1], left = state[1] - given, left - given
                     end
                   end
@@ -2093,7 +2093,17 @@ if nextKey or list and list[commandAt] then
                       local instant, entryUnits = unpackNumbers('<dd', entry)
                       if instant == takenAt then
                         local given = math.min(units, entryUnits)
-                        F[41](limit, index, instant, entryUnits - given) -- setEntryUnits
+                        do
+                          local units2 = entryUnits - given
+                          if units2 > 0 then
+                            call('LSET', limit.entries, index, pack('<dd', instant, units2))
+                          elseif index == -1 then
+                            call('RPOP', limit.entries)
+                          else
+                            call('LSET', limit.entries, index, 'given')
+                            call('LREM', limit.entries, -1, 'given')
+                          end
+                        end
                         state[1] = state[1] - given
                       end
                       if instant <= takenAt then break end
@@ -2109,15 +2119,15 @@ if nextKey or list and list[commandAt] then
                 return state[1] > 0 and state[2] + limit.windowUs or 0
               end }
             end
-          end
-        elseif n <= 44 then
-          if n <= 43 then
-            F[43] = function(limit, state) -- consumed
+          else
+            F[42] = function(limit, state) -- consumed
               local leftUs = state[1] + limit.windowUs - now
               return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
             end
-          else
-            F[44] = function() -- SlidingWindow.define
+          end
+        elseif n <= 44 then
+          if n <= 43 then
+            F[43] = function() -- SlidingWindow.define
               return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
                 return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
               end, parseRule = function(rule, numbersIn)
@@ -2148,8 +2158,8 @@ if nextKey or list and list[commandAt] then
                   leftUs = leftUs + 1
                 end
                 return windowEnd - leftUs - now
-              end, take = F[48], charge = function(limit, state, units) -- WindowCount.take
-                local room = 4000000000000000 - F[43](limit, state) -- consumed
+              end, take = F[47], charge = function(limit, state, units) -- WindowCount.take
+                local room = 4000000000000000 - F[42](limit, state) -- consumed
                 state[2] = state[2] + math.max(math.min(units, room), 0)
               end, give = function(limit, state, units, takenAt)
                 local toPrevious = 0
@@ -2159,55 +2169,53 @@ if nextKey or list and list[commandAt] then
                   if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
                 elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
                 state[3] = math.max(state[3] - toPrevious, 0)
-              end, consumed = F[43], unusedFrom = function(limit, state) -- consumed
+              end, consumed = F[42], unusedFrom = function(limit, state) -- consumed
                 if state[2] > 0 then return state[1] + 2 * limit.windowUs end
                 return state[3] > 0 and state[1] + limit.windowUs or 0
               end }
             end
+          else
+            F[44] = function(limit) -- maxUnits
+              local exact = math.floor(2 ^ 52 / limit.units)
+              local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
+              return math.max(limit.capacity, math.min(exact, inTime))
+            end
           end
         elseif n <= 45 then
-          F[45] = function(limit) -- maxUnits
-            local exact = math.floor(2 ^ 52 / limit.units)
-            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
-            return math.max(limit.capacity, math.min(exact, inTime))
-          end
-        else
-          F[46] = function(limit, state, cost) -- TokenBucket.waitForSlot
+          F[45] = function(limit, state, cost) -- TokenBucket.waitForSlot
             local delayUs = state[2] % limit.units > 0 and state[1] - now + 1 or state[1] - now
             local leadUs = cost * limit.wholeUs < 100000 and 5000 or 0
             return math.max(delayUs - leadUs, 0)
           end
+        else
+          F[46] = function(_limit, state) -- WindowCount.consumed
+            return state[2]
+          end
         end
-      elseif n <= 62 then
-        if n <= 54 then
-          if n <= 50 then
-            if n <= 48 then
-              if n <= 47 then
-                F[47] = function(_limit, state) -- WindowCount.consumed
-                  return state[2]
-                end
-              else
-                F[48] = function(_limit, state, units) -- WindowCount.take
-                  state[2] = state[2] + units
-                end
+      elseif n <= 61 then
+        if n <= 53 then
+          if n <= 49 then
+            if n <= 47 then
+              F[47] = function(_limit, state, units) -- WindowCount.take
+                state[2] = state[2] + units
               end
-            elseif n <= 49 then
-              F[49] = function(_limit, state, units) -- WindowCount.charge
+            elseif n <= 48 then
+              F[48] = function(_limit, state, units) -- WindowCount.charge
                 local capped = math.min(state[2] + units, 4000000000000000)
                 state[2] = math.max(state[2], capped)
               end
             else
-              F[50] = function(_limit, state, units, takenAt) -- WindowCount.give
+              F[49] = function(_limit, state, units, takenAt) -- WindowCount.give
                 if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
             end
-          elseif n <= 52 then
-            if n <= 51 then
-              F[51] = function(name) -- Entries.delete
+          elseif n <= 51 then
+            if n <= 50 then
+              F[50] = function(name) -- Entries.delete
                 if call('EXISTS', name) == 1 then call('DEL', name) end
               end
             else
-              F[52] = function(key) -- Holds.list
+              F[51] = function(key) -- Holds.list
                 local entries, holds = key.ledger and key.ledger.entries or '', {}
                 for offset = 1, #entries, 40 do
                   local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
@@ -2216,34 +2224,34 @@ if nextKey or list and list[commandAt] then
                 return holds
               end
             end
-          elseif n <= 53 then
-            F[53] = function(key, since) -- Holds.heldUnits
+          elseif n <= 52 then
+            F[52] = function(key, since) -- Holds.heldUnits
               if not key.ledger then return 0 end
               local total = 0
-              for _2, hold in ipairs(F[52](key)) do -- Holds.list
+              for _2, hold in ipairs(F[51](key)) do -- Holds.list
                 if not since or hold.periodStart >= since then total = total + hold.units end
               end
               return total
             end
           else
-            F[54] = function(limit, state, units) -- ownUnits
+            F[53] = function(limit, state, units) -- ownUnits
               if not (limit.isSoft and limit.isTokenBucket) then return units end
               local left = limit.capacity - limit.algorithm.consumed(limit, state)
               return math.min(units, math.max(left, 0))
             end
           end
-        elseif n <= 58 then
-          if n <= 56 then
-            if n <= 55 then
-              F[55] = function(key, units) -- KeyState.charge
+        elseif n <= 57 then
+          if n <= 55 then
+            if n <= 54 then
+              F[54] = function(key, units) -- KeyState.charge
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
                   limit.algorithm.advance(limit, state)
-                  limit.algorithm.charge(limit, state, F[54](limit, state, units)) -- ownUnits
+                  limit.algorithm.charge(limit, state, F[53](limit, state, units)) -- ownUnits
                 end
               end
             else
-              F[56] = function(policy, value, offset) -- readStates
+              F[55] = function(policy, value, offset) -- readStates
                 local states, limits = { nil }, policy.limits
                 for index = 1, #limits do
                   local algorithm = limits[index].algorithm
@@ -2258,14 +2266,14 @@ if nextKey or list and list[commandAt] then
                 return states, offset
               end
             end
-          elseif n <= 57 then
-            F[57] = function(key) -- readUnusualValue
+          elseif n <= 56 then
+            F[56] = function(key) -- readUnusualValue
               local policy, value = key.policy, key.value
               local rulesAt
               repeat
                 local offset = 1
                 if string.sub(key.value, 1, #'!') == '!' then
-                  offset = F[106](key) -- readMarkedPiece
+                  offset = F[104](key) -- readMarkedPiece
                   if not offset then
                     rulesAt = nil
                     break
@@ -2276,7 +2284,7 @@ if nextKey or list and list[commandAt] then
                   rulesAt = offset
                   break
                 end
-                F[105](key).choice = choice -- ownMetadata
+                F[103](key).choice = choice -- ownMetadata
                 rulesAt = rulesAt2
               until true
               if not rulesAt then return false end
@@ -2284,9 +2292,9 @@ if nextKey or list and list[commandAt] then
               local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
               local states, ledgerAt
               if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-                states, ledgerAt = F[56](policy, value, statesAt) -- readStates
+                states, ledgerAt = F[55](policy, value, statesAt) -- readStates
               else
-                states, ledgerAt = F[88](key, rulesAt) -- ChangedLimits.carryOver
+                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
               end
               if not states then return false end
               key.states = states
@@ -2294,13 +2302,13 @@ if nextKey or list and list[commandAt] then
               return true
             end
           else
-            F[58] = function(count) -- Numbers.formatOf
+            F[57] = function(count) -- Numbers.formatOf
               return '<' .. string.rep('d', count)
             end
           end
-        elseif n <= 60 then
-          if n <= 59 then
-            F[59] = function(count) -- Numbers.zeros
+        elseif n <= 59 then
+          if n <= 58 then
+            F[58] = function(count) -- Numbers.zeros
               local numbers = { nil, nil, nil, nil }
               for index = 1, count do
                 numbers[index] = 0
@@ -2308,7 +2316,7 @@ if nextKey or list and list[commandAt] then
               return numbers
             end
           else
-            F[60] = function(key, action, id) -- onActiveLimits
+            F[59] = function(key, action, id) -- onActiveLimits
               local firstUnits, firstEnd = nil, 2 ^ 1024
               for index = 1, #key.limits do
                 local limit, state = key.limits[index], key.states[index]
@@ -2321,30 +2329,30 @@ if nextKey or list and list[commandAt] then
               return firstUnits, firstEnd
             end
           end
-        elseif n <= 61 then
-          F[61] = function(count, action, id) -- onInactiveCount
+        elseif n <= 60 then
+          F[60] = function(count, action, id) -- onInactiveCount
             if action ~= F[31] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
             return action(count.limit, count.state, id)
           end
         else
-          F[62] = function(key, action, id) -- onAllLimits
-            local isHeld = key.policy.hasPermits and F[60](key, action, id) ~= nil -- onActiveLimits
+          F[61] = function(key, action, id) -- onAllLimits
+            local isHeld = key.policy.hasPermits and F[59](key, action, id) ~= nil -- onActiveLimits
             if key.metadata.inactiveUntil <= now then return isHeld end
-            local inactive = F[107](key) -- Metadata.loadInactive
+            local inactive = F[105](key) -- Metadata.loadInactive
             for _2, count in ipairs(inactive) do
               if count.limit.kind == 'concurrency' then
-                local hasSucceeded, units = pcall(F[61], count, action, id) -- onInactiveCount
+                local hasSucceeded, units = pcall(F[60], count, action, id) -- onInactiveCount
                 if hasSucceeded and units then isHeld = true end
               end
             end
             return isHeld
           end
         end
-      elseif n <= 70 then
-        if n <= 66 then
-          if n <= 64 then
-            if n <= 63 then
-              F[63] = function(key) -- needsNoCleanup
+      elseif n <= 69 then
+        if n <= 65 then
+          if n <= 63 then
+            if n <= 62 then
+              F[62] = function(key) -- needsNoCleanup
                 if not (key.metadata == key.policy.metadata) then return false end
                 local limits = key.policy.limits
                 for index = 1, #limits do
@@ -2354,40 +2362,40 @@ if nextKey or list and list[commandAt] then
                 return true
               end
             else
-              F[64] = function(key, id) -- Permits.find
-                local units, ends = F[60](key, F[31], id) -- onActiveLimits, Concurrency.find
+              F[63] = function(key, id) -- Permits.find
+                local units, ends = F[59](key, F[31], id) -- onActiveLimits, Concurrency.find
                 return units and { units = units, ends = ends }
               end
             end
-          elseif n <= 65 then
-            F[65] = function(position, id) -- Permits.extend
-              if not F[62](F[21](position), F[31], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
-              return F[60](F[2](position), F[33], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
+          elseif n <= 64 then
+            F[64] = function(position, id) -- Permits.extend
+              if not F[61](F[21](position), F[31], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
+              return F[59](F[2](position), F[33], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
             end
           else
-            F[66] = function(position, ttlUs, request, hash) -- Records.fromArguments
+            F[65] = function(position, ttlUs, request, hash) -- Records.fromArguments
               if not position then return nil end
               return { position = position, ttlUs = ttlUs, request = request, hash = hash }
             end
           end
-        elseif n <= 68 then
-          if n <= 67 then
-            F[67] = function(record) -- Records.isRefund
+        elseif n <= 67 then
+          if n <= 66 then
+            F[66] = function(record) -- Records.isRefund
               return string.sub(record.request, 1, 1) == '-'
             end
           else
-            F[68] = function(position, value, ttlUs) -- storeRecord
+            F[67] = function(position, value, ttlUs) -- storeRecord
               values[position] = value
               call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
             end
           end
-        elseif n <= 69 then
-          F[69] = function(position, status, ends) -- Records.setStatusAndEnd
+        elseif n <= 68 then
+          F[68] = function(position, status, ends) -- Records.setStatusAndEnd
             local rest = string.sub(values[position], 10)
-            F[68](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
+            F[67](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
           end
         else
-          F[70] = function(parts) -- indexByKeyName
+          F[69] = function(parts) -- indexByKeyName
             local byName = {}
             for _2, part in ipairs(parts) do
               byName[KEYS[part.position]] = part
@@ -2395,10 +2403,10 @@ if nextKey or list and list[commandAt] then
             return byName
           end
         end
-      elseif n <= 74 then
-        if n <= 72 then
-          if n <= 71 then
-            F[71] = function(parts, permitId) -- Reservations.settle
+      elseif n <= 73 then
+        if n <= 71 then
+          if n <= 70 then
+            F[70] = function(parts, permitId) -- Reservations.settle
               local isDone = false
               for index = 1, #parts do
                 local position = parts[index].recordPosition
@@ -2447,7 +2455,7 @@ if nextKey or list and list[commandAt] then
                       for index2 = 1, #parts2 do
                         local recorded, part = parts2[index2], parts[index2]
                         if byName or not part or KEYS[part.position] ~= recorded.keyName then
-                          byName = byName or F[70](parts) -- indexByKeyName
+                          byName = byName or F[69](parts) -- indexByKeyName
                           part = byName[recorded.keyName]
                         end
                         if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part, true end
@@ -2500,7 +2508,7 @@ if nextKey or list and list[commandAt] then
                             if not trueCost or trueCost == estimate then break end
                             local key = F[2](recorded.part.position) -- Keys.forChange
                             if trueCost > estimate then
-                              F[55](key, trueCost - estimate) -- KeyState.charge
+                              F[54](key, trueCost - estimate) -- KeyState.charge
                               break
                             end
                             local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2509,7 +2517,7 @@ if nextKey or list and list[commandAt] then
                               local marks, lacking
                               repeat
                                 if recorded.rules ~= policy.rules then
-                                  marks, lacking = F[115](recorded, policy) -- carryReceipt
+                                  marks, lacking = F[113](recorded, policy) -- carryReceipt
                                   break
                                 end
                                 local marks2, lacking2
@@ -2557,7 +2565,7 @@ if nextKey or list and list[commandAt] then
                                       local limit2, state2 = key.limits[index3], key.states[index3]
                                       local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                       local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[118](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local newestMark = refunds and F[116](refunds, fullAt) or fullAt -- Refunds.positionOf
                                       local returnsAt
                                       repeat
                                         if mark and refunds then
@@ -2574,7 +2582,7 @@ if nextKey or list and list[commandAt] then
                                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                                         local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[122](key, '') -- Refunds.decode
+                                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
                                         do
                                           local refunds2 = key.ledger.refunds[index3]
                                           local position2 = hasMark and mark or newestMark - givenUs
@@ -2629,8 +2637,8 @@ if nextKey or list and list[commandAt] then
                     isReleased = false
                     break
                   end
-                  if key.policy.hasPermits and F[63](key) then -- needsNoCleanup
-                    local isReleased2 = F[60](key, F[32], permitId) ~= nil -- onActiveLimits, Concurrency.release
+                  if key.policy.hasPermits and F[62](key) then -- needsNoCleanup
+                    local isReleased2 = F[59](key, F[32], permitId) ~= nil -- onActiveLimits, Concurrency.release
                     if isReleased2 then
                       do
                         local limits = key.limits
@@ -2643,11 +2651,11 @@ if nextKey or list and list[commandAt] then
                     isReleased = isReleased2
                     break
                   end
-                  if not F[62](key, F[31], permitId) then -- onAllLimits, Concurrency.find
+                  if not F[61](key, F[31], permitId) then -- onAllLimits, Concurrency.find
                     isReleased = false
                     break
                   end
-                  isReleased = F[62](F[2](position), F[32], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
+                  isReleased = F[61](F[2](position), F[32], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
                 until true
                 isDone = isDone or isReleased
               end
@@ -2659,186 +2667,182 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           else
-            F[72] = function(parts, holdsPermit) -- hasAllPermits
-              local hasAny = false
+            F[71] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
+              local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                if part.cost > 0 and not holdsPermit[part] then return false end
-                hasAny = hasAny or holdsPermit[part]
+                holdsPermit[part] = F[64](part.position, permitId) -- Permits.extend
               end
-              return hasAny
-            end
-          end
-        elseif n <= 73 then
-          F[73] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
-            local holdsPermit = {}
-            for _2, part in ipairs(parts) do
-              holdsPermit[part] = F[65](part.position, permitId) -- Permits.extend
-            end
-            local outcome = 0
-            for _2, part in ipairs(parts) do
-              if part.recordPosition then
-                local found
-                repeat
-                  local position = part.recordPosition
-                  local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+              local outcome = 0
+              for _2, part in ipairs(parts) do
+                if part.recordPosition then
+                  local found
                   repeat
-                    local value = values[position]
-                    if not value then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    local missingBytes = partsAt + partsBytes - (#value + 1)
-                    if missingBytes % 8 ~= 0 then
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                      break
-                    end
-                    if missingBytes ~= 0 then partsAt = #value + 1 end
-                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                  until true
-                  local recordedParts
-                  repeat
-                    if not record or record_status == 'U' then
-                      recordedParts = false
-                      break
-                    end
-                    local parts2, offset = { nil }, record_partsAt
-                    while offset <= #record_value do
-                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                      local answerAt = afterFlags - 8
-                      offset = answerAt + 8 * count
-                      local answer = string.sub(record_value, answerAt, offset - 1)
-                      parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
-                    end
-                    local hasTaken, byName = false, nil
-                    for index = 1, #parts2 do
-                      local recorded, part2 = parts2[index], parts[index]
-                      if byName or not part2 or KEYS[part2.position] ~= recorded.keyName then
-                        byName = byName or F[70](parts) -- indexByKeyName
-                        part2 = byName[recorded.keyName]
+                    local position = part.recordPosition
+                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                    repeat
+                      local value = values[position]
+                      if not value then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
                       end
-                      if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part2, true end
-                    end
-                    recordedParts = hasTaken and parts2
-                  until true
-                  if not recordedParts then
-                    found = 0
-                    break
-                  end
-                  if record_status == 'S' then
-                    found = 2
-                    break
-                  end
-                  local isLost = false
-                  for _3, recorded in ipairs(recordedParts) do
-                    if recorded.part and record_status == 'A' then
-                      do
-                        local position2 = recorded.part.position
-                        local periodStart
-                        repeat
-                          if not (recorded.flags % 16 >= 8) then
-                            periodStart = nil
-                            break
-                          end
-                          local key = F[2](recorded.part.position) -- Keys.forChange
-                          if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                            periodStart = nil
-                            break
-                          end
-                          local periodStart2 = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
-                          do
-                            local addedUnits = -recorded.cost
-                            local ledger = key.ledger or F[16](key) -- Ledger.open
-                            local entries, isHeld
-                            repeat
-                              local entries2 = ledger.entries
-                              local ownEnd = record_ends + -record_ends % record_ttlUs
-                              local ownUnits, kept, otherHolds = addedUnits, '', 0
-                              for offset = 1, #entries2, 40 do
-                                local periodStart3, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                                local isHold = name == '        '
-                                if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                  ownUnits = ownUnits + units
-                                elseif not isHold or ends > now then
-                                  kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                                  otherHolds = otherHolds + (isHold and 1 or 0)
-                                end
-                              end
-                              if ownUnits <= 0 or otherHolds >= 128 then
-                                entries, isHeld = kept, false
-                                break
-                              end
-                              entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                            until true
-                            ledger.entries = entries
-                            if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                          end
-                          periodStart = periodStart2
-                        until true
-                        if periodStart then
-                          local hold_ends = now + record_ttlUs
-                          do
-                            local key = F[2](position2) -- Keys.forChange
-                            local addedUnits = recorded.cost
-                            local ledger = key.ledger or F[16](key) -- Ledger.open
-                            local entries, isHeld
-                            repeat
-                              local entries2 = ledger.entries
-                              local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                              local ownUnits, kept, otherHolds = addedUnits, '', 0
-                              for offset = 1, #entries2, 40 do
-                                local periodStart2, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                                local isHold = name == '        '
-                                if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                  ownUnits = ownUnits + units
-                                elseif not isHold or ends > now then
-                                  kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                                  otherHolds = otherHolds + (isHold and 1 or 0)
-                                end
-                              end
-                              if ownUnits <= 0 or otherHolds >= 128 then
-                                entries, isHeld = kept, false
-                                break
-                              end
-                              entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                            until true
-                            ledger.entries = entries
-                            if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                          end
+                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      local missingBytes = partsAt + partsBytes - (#value + 1)
+                      if missingBytes % 8 ~= 0 then
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                        break
+                      end
+                      if missingBytes ~= 0 then partsAt = #value + 1 end
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                    until true
+                    local recordedParts
+                    repeat
+                      if not record or record_status == 'U' then
+                        recordedParts = false
+                        break
+                      end
+                      local parts2, offset = { nil }, record_partsAt
+                      while offset <= #record_value do
+                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                        local answerAt = afterFlags - 8
+                        offset = answerAt + 8 * count
+                        local answer = string.sub(record_value, answerAt, offset - 1)
+                        parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                      end
+                      local hasTaken, byName = false, nil
+                      for index = 1, #parts2 do
+                        local recorded, part2 = parts2[index], parts[index]
+                        if byName or not part2 or KEYS[part2.position] ~= recorded.keyName then
+                          byName = byName or F[69](parts) -- indexByKeyName
+                          part2 = byName[recorded.keyName]
                         end
-                        if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                        if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part2, true end
                       end
-                      isLost = isLost or recorded.flags % 8 >= 4 and byKey[recorded.part.position].hasPermits and not holdsPermit[recorded.part]
+                      recordedParts = hasTaken and parts2
+                    until true
+                    if not recordedParts then
+                      found = 0
+                      break
                     end
-                  end
-                  F[69](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
-                  found = isLost and 2 or 1
-                until true
-                if outcome == 0 or found == 2 then outcome = found end
+                    if record_status == 'S' then
+                      found = 2
+                      break
+                    end
+                    local isLost = false
+                    for _3, recorded in ipairs(recordedParts) do
+                      if recorded.part and record_status == 'A' then
+                        do
+                          local position2 = recorded.part.position
+                          local periodStart
+                          repeat
+                            if not (recorded.flags % 16 >= 8) then
+                              periodStart = nil
+                              break
+                            end
+                            local key = F[2](recorded.part.position) -- Keys.forChange
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                              periodStart = nil
+                              break
+                            end
+                            local periodStart2 = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
+                            do
+                              local addedUnits = -recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart3, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                            periodStart = periodStart2
+                          until true
+                          if periodStart then
+                            local hold_ends = now + record_ttlUs
+                            do
+                              local key = F[2](position2) -- Keys.forChange
+                              local addedUnits = recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart2, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                            end
+                          end
+                          if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                        end
+                        isLost = isLost or recorded.flags % 8 >= 4 and byKey[recorded.part.position].hasPermits and not holdsPermit[recorded.part]
+                      end
+                    end
+                    F[68](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    found = isLost and 2 or 1
+                  until true
+                  if outcome == 0 or found == 2 then outcome = found end
+                end
               end
+              local hasAny, lacksAny = false, false
+              for _2, part in ipairs(parts) do
+                hasAny = hasAny or holdsPermit[part]
+                lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+              end
+              local holdsAllPermits = hasAny and not lacksAny
+              local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
+              do
+                local item = isDone and 1 or 0
+                length = length + 1
+                items[length] = item
+              end
+              F[20](parts) -- Answers.pushStates
             end
-            local isDone = outcome == 1
-            if outcome == 0 and hasOnlyPermits then isDone = F[72](parts, holdsPermit) end -- hasAllPermits
-            do
-              local item = isDone and 1 or 0
-              length = length + 1
-              items[length] = item
-            end
-            F[20](parts) -- Answers.pushStates
           end
-        else
-          F[74] = function(waiter, index, delay) -- yieldToOlder
+        elseif n <= 72 then
+          F[72] = function(waiter, index, delay) -- yieldToOlder
             local yieldUs
             repeat
-              local oldest = F[112](waiter.places[index]) -- readOldest
+              local oldest = F[110](waiter.places[index]) -- readOldest
               if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                 yieldUs = 0
                 break
@@ -2849,37 +2853,37 @@ if nextKey or list and list[commandAt] then
             if yieldUs == 0 then return delay end
             return { waitUs = yieldUs, waits = delay and delay.waits }
           end
-        end
-      elseif n <= 76 then
-        if n <= 75 then
-          F[75] = function(parts, delays) -- longestWait
+        else
+          F[73] = function(parts, delays) -- longestWait
             local longestUs = 0
             for index, part in ipairs(parts) do
               if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
             end
             return longestUs
           end
-        else
-          F[76] = function(parts) -- Answers.pushPeeks
+        end
+      elseif n <= 75 then
+        if n <= 74 then
+          F[74] = function(parts) -- Answers.pushPeeks
             for index = 1, #parts do
               local key = F[21](parts[index].position) -- Keys.forPeek
               F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
             end
           end
-        end
-      elseif n <= 77 then
-        F[77] = function(key, heldUnits, choice) -- Answers.pushPrefix
-          local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-          if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-            do
-              local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-              length = length + 1
-              items[length] = item
+        else
+          F[75] = function(key, heldUnits, choice) -- Answers.pushPrefix
+            local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+            if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+              do
+                local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+                length = length + 1
+                items[length] = item
+              end
             end
           end
         end
-      else
-        F[78] = function(status, instant, permit) -- pushRetryStatus
+      elseif n <= 76 then
+        F[76] = function(status, instant, permit) -- pushRetryStatus
           length = length + 1
           items[length] = status
           length = length + 1
@@ -2895,110 +2899,108 @@ if nextKey or list and list[commandAt] then
             items[length] = item
           end
         end
+      else
+        F[77] = function(parts, recordedParts, permitId) -- findRecordedPermit
+          local first, isLost = nil, false
+          for index = 1, math.min(#parts, #recordedParts) do
+            local position = parts[index].position
+            local hadPermit = recordedParts[index].flags % 8 >= 4
+            if hadPermit and byKey[position].hasPermits then
+              local permit = F[63](F[2](position), permitId) -- Permits.find, Keys.forChange
+              first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
+            end
+          end
+          return first, isLost
+        end
       end
-    elseif n <= 110 then
-      if n <= 94 then
-        if n <= 86 then
-          if n <= 82 then
-            if n <= 80 then
-              if n <= 79 then
-                F[79] = function(parts, recordedParts, permitId) -- findRecordedPermit
-                  local first, isLost = nil, false
-                  for index = 1, math.min(#parts, #recordedParts) do
-                    local position = parts[index].position
-                    local hadPermit = recordedParts[index].flags % 8 >= 4
-                    if hadPermit and byKey[position].hasPermits then
-                      local permit = F[64](F[2](position), permitId) -- Permits.find, Keys.forChange
-                      first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
-                    end
+    elseif n <= 108 then
+      if n <= 92 then
+        if n <= 84 then
+          if n <= 80 then
+            if n <= 78 then
+              F[78] = function(parts, wanted, permitId) -- Answers.repeatRecorded
+                local record
+                repeat
+                  local position = wanted.position
+                  local value = values[position]
+                  if not value then
+                    record = nil
+                    break
                   end
-                  return first, isLost
-                end
-              else
-                F[80] = function(parts, wanted, permitId) -- Answers.repeatRecorded
-                  local record
-                  repeat
-                    local position = wanted.position
-                    local value = values[position]
-                    if not value then
-                      record = nil
-                      break
-                    end
-                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                      record = nil
-                      break
-                    end
-                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
-                      record = nil
-                      break
-                    end
-                    local missingBytes = partsAt + partsBytes - (#value + 1)
-                    if missingBytes % 8 ~= 0 then
-                      record = nil
-                      break
-                    end
-                    if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
-                    record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
-                  until true
-                  if not record then return false end
-                  if record.request ~= wanted.request then
-                    length = length + 1
-                    items[length] = 2
-                    return true
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record = nil
+                    break
                   end
-                  local parts2, value, offset = { nil }, record.value, record.partsAt
-                  while offset <= #value do
-                    local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
-                    local answerAt = afterFlags - 8
-                    offset = answerAt + 8 * count
-                    local answer = string.sub(value, answerAt, offset - 1)
-                    parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                  if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                    record = nil
+                    break
                   end
-                  local permit, isPermitLost = nil, false
-                  if permitId then permit, isPermitLost = F[79](parts, parts2, permitId) end -- findRecordedPermit
-                  local isRevoked = record.status == 'U' or isPermitLost
-                  local isAllowed = not isRevoked and record.status ~= 'D'
-                  if not isRevoked and record.hash == wanted.hash then
-                    F[78](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
-                    for _2, part in ipairs(parts2) do
-                      for offset2 = 1, #part.answer, 8 do
-                        local number = unpackNumbers('<d', part.answer, offset2)
-                        length = length + 1
-                        items[length] = number
-                      end
-                    end
-                  else
-                    if isAllowed then
-                      F[78](4, record.answeredAt, permit) -- pushRetryStatus
-                    else
-                      F[78](3, record.ends) -- pushRetryStatus
-                    end
-                    if F[67](record) then -- Records.isRefund
-                      F[20](parts) -- Answers.pushStates
-                    else
-                      F[76](parts) -- Answers.pushPeeks
-                    end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record = nil
+                    break
                   end
+                  if missingBytes ~= 0 then partsAt, hash = #value + 1, '' end
+                  record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
+                until true
+                if not record then return false end
+                if record.request ~= wanted.request then
+                  length = length + 1
+                  items[length] = 2
                   return true
                 end
+                local parts2, value, offset = { nil }, record.value, record.partsAt
+                while offset <= #value do
+                  local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
+                  local answerAt = afterFlags - 8
+                  offset = answerAt + 8 * count
+                  local answer = string.sub(value, answerAt, offset - 1)
+                  parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                end
+                local permit, isPermitLost = nil, false
+                if permitId then permit, isPermitLost = F[77](parts, parts2, permitId) end -- findRecordedPermit
+                local isRevoked = record.status == 'U' or isPermitLost
+                local isAllowed = not isRevoked and record.status ~= 'D'
+                if not isRevoked and record.hash == wanted.hash then
+                  F[76](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  for _2, part in ipairs(parts2) do
+                    for offset2 = 1, #part.answer, 8 do
+                      local number = unpackNumbers('<d', part.answer, offset2)
+                      length = length + 1
+                      items[length] = number
+                    end
+                  end
+                else
+                  if isAllowed then
+                    F[76](4, record.answeredAt, permit) -- pushRetryStatus
+                  else
+                    F[76](3, record.ends) -- pushRetryStatus
+                  end
+                  if F[66](record) then -- Records.isRefund
+                    F[20](parts) -- Answers.pushStates
+                  else
+                    F[74](parts) -- Answers.pushPeeks
+                  end
+                end
+                return true
               end
-            elseif n <= 81 then
-              F[81] = function(parts, permitId) -- Answers.repeatHeld
+            elseif n <= 79 then
+              F[79] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[64](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[63](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[78](5, now, first) -- pushRetryStatus
+                F[76](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
             else
-              F[82] = function(key, doubt) -- addToTally
+              F[80] = function(key, doubt) -- addToTally
                 local ledger = F[16](key) -- Ledger.open
                 local ownName = string.format('%-8s', doubt.name)
                 local ownStart = now - now % doubt.windowUs
@@ -3016,31 +3018,31 @@ if nextKey or list and list[commandAt] then
                 return ownTotal
               end
             end
-          elseif n <= 84 then
-            if n <= 83 then
-              F[83] = function(count) -- isInUse
-                return F[94](count) > now -- Counts.endOf
+          elseif n <= 82 then
+            if n <= 81 then
+              F[81] = function(count) -- isInUse
+                return F[92](count) > now -- Counts.endOf
               end
             else
-              F[84] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[95](count) > limit.capacity -- Counts.usedOf
+              F[82] = function(count, limit) -- overflows
+                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[93](count) > limit.capacity -- Counts.usedOf
               end
             end
-          elseif n <= 85 then
-            F[85] = function(counts) -- fullestOf
+          elseif n <= 83 then
+            F[83] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[95](counts[index]) > F[95](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[93](counts[index]) > F[93](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
               end
               return fullest
             end
           else
-            F[86] = function(count, limit) -- continueCount
+            F[84] = function(count, limit) -- continueCount
               local oldLimit, oldState = count.limit, count.state
               if oldLimit.rule == limit.rule then
                 return { unpack(oldState) }
               elseif limit.kind == 'calendar-window' then return F[24](limit, oldState) end -- CalendarWindow.move
-              local state = F[59](limit.algorithm.width) -- Numbers.zeros
+              local state = F[58](limit.algorithm.width) -- Numbers.zeros
               if limit.kind == 'bucket' then
                 do
                   local level = ((oldState[1] - now) * oldLimit.units + oldState[2] % oldLimit.units) / oldLimit.periodUs
@@ -3081,11 +3083,11 @@ if nextKey or list and list[commandAt] then
               return state
             end
           end
-        elseif n <= 90 then
-          if n <= 88 then
-            if n <= 87 then
-              F[87] = function(limit, merged) -- startCount
-                local state, units = F[59](limit.algorithm.width), F[96](merged) -- Numbers.zeros, Counts.mergedUnits
+        elseif n <= 88 then
+          if n <= 86 then
+            if n <= 85 then
+              F[85] = function(limit, merged) -- startCount
+                local state, units = F[58](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
                 if units > 0 and limit.kind ~= 'concurrency' then
                   limit.algorithm.advance(limit, state)
                   limit.algorithm.take(limit, state, math.min(units, limit.capacity))
@@ -3093,12 +3095,12 @@ if nextKey or list and list[commandAt] then
                 return state
               end
             else
-              F[88] = function(key, rulesAt) -- ChangedLimits.carryOver
-                local counts, ledgerAt = F[92](key.value, rulesAt, key.name) -- Counts.decode
+              F[86] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[90](key.value, rulesAt, key.name) -- Counts.decode
                 if not counts or #counts == 0 then return nil end
-                F[132](key.policy) -- Rules.nameLimits
-                local kept = F[140](counts, key.limits) -- SameLimit.keptCounts
-                local oldInactive, merged = F[107](key) -- Metadata.loadInactive
+                F[130](key.policy) -- Rules.nameLimits
+                local kept = F[138](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[105](key) -- Metadata.loadInactive
                 for _2, count in ipairs(oldInactive) do
                   counts[#counts + 1] = count
                 end
@@ -3114,13 +3116,13 @@ if nextKey or list and list[commandAt] then
                     end
                     local candidates = {}
                     for _2, count2 in ipairs(counts) do
-                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[134](count2.limit, limit) -- SameLimit.hasSameFamily
-                      if isOwn and F[83](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[132](count2.limit, limit) -- SameLimit.hasSameFamily
+                      if isOwn and F[81](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                     end
-                    local fullest, replaces2 = F[85](candidates), {} -- fullestOf
+                    local fullest, replaces2 = F[83](candidates), {} -- fullestOf
                     for _2, count2 in ipairs(candidates) do
                       local isRenamed = count2.limit.id ~= limit.id
-                      local losesUnits = count2 == fullest and F[84](count2, limit) -- overflows
+                      local losesUnits = count2 == fullest and F[82](count2, limit) -- overflows
                       replaces2[count2] = not (isRenamed or losesUnits)
                     end
                     count, replaces = fullest, replaces2
@@ -3138,12 +3140,12 @@ if nextKey or list and list[commandAt] then
                         break
                       end
                       if not source then
-                        F[51](limit.entries) -- Entries.delete
+                        F[50](limit.entries) -- Entries.delete
                       elseif limit.kind == 'sliding-log' then
                         do
                           local name = limit.entries
                           local log = call('LRANGE', source, 0, -1)
-                          F[51](name) -- Entries.delete
+                          F[50](name) -- Entries.delete
                           for first = 1, #log, 1000 do
                             call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                           end
@@ -3152,7 +3154,7 @@ if nextKey or list and list[commandAt] then
                         do
                           local name = limit.entries
                           local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                          F[51](name) -- Entries.delete
+                          F[50](name) -- Entries.delete
                           for index2 = 1, #membersAndScores, 2 do
                             local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                             call('ZADD', name, score, member)
@@ -3162,39 +3164,39 @@ if nextKey or list and list[commandAt] then
                       limit.mayLackExpiry = true
                     until true
                   end
-                  states[index] = count and F[86](count, limit) or F[87](limit, merged) -- continueCount, startCount
+                  states[index] = count and F[84](count, limit) or F[85](limit, merged) -- continueCount, startCount
                 end
                 local inactive = {}
                 for _2, count in ipairs(counts) do
-                  if not isReplaced[count] and F[83](count) then inactive[#inactive + 1] = count end -- isInUse
+                  if not isReplaced[count] and F[81](count) then inactive[#inactive + 1] = count end -- isInUse
                 end
                 do
                   local metadata = key.metadata
                   while #inactive > 16 do
                     local first = 1
                     for index = 2, #inactive do
-                      if F[98](inactive[index]) < F[98](inactive[first]) then first = index end -- mergeRankOf, mergeRankOf
+                      if F[96](inactive[index]) < F[96](inactive[first]) then first = index end -- mergeRankOf, mergeRankOf
                     end
                     local count = table.remove(inactive, first)
-                    metadata.merged = F[97](metadata.merged, count) -- mergeCount
+                    metadata.merged = F[95](metadata.merged, count) -- mergeCount
                   end
                   metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                   for _2, count in ipairs(inactive) do
-                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[94](count)) -- Counts.endOf
+                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[92](count)) -- Counts.endOf
                   end
                 end
                 return states, ledgerAt
               end
             end
-          elseif n <= 89 then
-            F[89] = function(position, cost) -- checkOnce
+          elseif n <= 87 then
+            F[87] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local parts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = parts and F[102](parts) -- Levels.ofParts
+              local levelsBefore = parts and F[100](parts) -- Levels.ofParts
               local delay = F[5](key, cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[53](key) or 0 -- Holds.heldUnits
-              F[77](key, heldUnits, '') -- Answers.pushPrefix
+              local heldUnits = not isTaken and key.ledger and F[52](key) or 0 -- Holds.heldUnits
+              F[75](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               for index, limit in ipairs(key.limits) do
                 local state = key.states[index]
@@ -3214,16 +3216,16 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[103](levelsBefore, F[102](parts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
             end
           else
-            F[90] = function(parts, blockUs) -- blockKey
+            F[88] = function(parts, blockUs) -- blockKey
               local key = F[2](parts[1].position) -- Keys.forChange
               if blockUs then
-                F[109](key, blockUs) -- Metadata.block
+                F[107](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[105](key) -- ownMetadata
+                  local metadata = F[103](key) -- ownMetadata
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3232,22 +3234,22 @@ if nextKey or list and list[commandAt] then
               F[20](parts) -- Answers.pushStates
             end
           end
-        elseif n <= 92 then
-          if n <= 91 then
-            F[91] = function(parts) -- peekKeys
+        elseif n <= 90 then
+          if n <= 89 then
+            F[89] = function(parts) -- peekKeys
               length = length + 1
               items[length] = 0
-              F[76](parts) -- Answers.pushPeeks
+              F[74](parts) -- Answers.pushPeeks
             end
           else
-            F[92] = function(text, offset, keyName) -- Counts.decode
+            F[90] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[130](rule) or F[131](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[128](limit, limitText) end -- nameLimit
+                local limit = F[128](rule) or F[129](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[126](limit, limitText) end -- nameLimit
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3259,27 +3261,27 @@ if nextKey or list and list[commandAt] then
               return counts, stateAt
             end
           end
-        elseif n <= 93 then
-          F[93] = function(counts) -- Counts.encode
+        elseif n <= 91 then
+          F[91] = function(counts) -- Counts.encode
             local texts, states = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              states = states .. pack(F[58](#count.state), unpack(count.state)) -- Numbers.formatOf
+              states = states .. pack(F[57](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
             return table.concat(texts, ';') .. '|' .. states
           end
         else
-          F[94] = function(count) -- Counts.endOf
+          F[92] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
           end
         end
-      elseif n <= 102 then
-        if n <= 98 then
-          if n <= 96 then
-            if n <= 95 then
-              F[95] = function(count) -- Counts.usedOf
+      elseif n <= 100 then
+        if n <= 96 then
+          if n <= 94 then
+            if n <= 93 then
+              F[93] = function(count) -- Counts.usedOf
                 local limit = count.limit
                 if not limit.kind or limit.kind == 'concurrency' then
                   return 0
@@ -3291,28 +3293,28 @@ if nextKey or list and list[commandAt] then
                 return limit.algorithm.consumed(limit, copy)
               end
             else
-              F[96] = function(merged) -- Counts.mergedUnits
+              F[94] = function(merged) -- Counts.mergedUnits
                 if now >= merged.ends then
                   return 0
                 elseif now <= merged.from then return merged.units end
                 return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
               end
             end
-          elseif n <= 97 then
-            F[97] = function(merged, count) -- mergeCount
-              local ends = F[94](count) -- Counts.endOf
+          elseif n <= 95 then
+            F[95] = function(merged, count) -- mergeCount
+              local ends = F[92](count) -- Counts.endOf
               local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[96](merged), F[95](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+              return { units = math.max(F[94](merged), F[93](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           else
-            F[98] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[94](count) -- Counts.endOf
+            F[96] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[92](count) -- Counts.endOf
             end
           end
-        elseif n <= 100 then
-          if n <= 99 then
-            F[99] = function(takenAt, marks, lacking, undoneRecord, deniedUs, hold, ...) -- readGiveOptions
-              local options = { receipt = { takenAt = takenAt < 0 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }, undoneRecord = undoneRecord, deniedUs = deniedUs, record = F[66](...) } -- Records.fromArguments
+        elseif n <= 98 then
+          if n <= 97 then
+            F[97] = function(takenAt, marks, lacking, undoneRecord, deniedUs, hold, ...) -- readGiveOptions
+              local options = { receipt = { takenAt = takenAt < 0 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }, undoneRecord = undoneRecord, deniedUs = deniedUs, record = F[65](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
@@ -3320,8 +3322,8 @@ if nextKey or list and list[commandAt] then
               return options
             end
           else
-            F[100] = function(parts, ...) -- Give.run
-              local options = F[99](...) -- readGiveOptions
+            F[98] = function(parts, ...) -- Give.run
+              local options = F[97](...) -- readGiveOptions
               local record, units = options.record, parts[1].cost
               if options.undoneRecord then
                 do
@@ -3351,15 +3353,15 @@ if nextKey or list and list[commandAt] then
                     if missingBytes ~= 0 then partsAt = #value + 1 end
                     record2, record_ends = true, ends
                   until true
-                  if record2 then F[69](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  if record2 then F[68](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
-              if record and F[80](parts, record) then return end -- Answers.repeatRecorded
+              if record and F[78](parts, record) then return end -- Answers.repeatRecorded
               local key = F[2](parts[1].position) -- Keys.forChange
+              local isRollback = options.undoneRecord ~= false
               local isGiven
               repeat
                 local receipt = options.receipt
-                local isRollback = options.undoneRecord
                 local ledger = key.ledger and F[16](key) -- Ledger.open
                 if ledger and receipt.takenAt <= ledger.resetAt then
                   isGiven = false
@@ -3376,7 +3378,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[118](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[116](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -3393,7 +3395,7 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[122](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
                           local position = hasMark and mark or newestMark - givenUs
@@ -3470,13 +3472,13 @@ if nextKey or list and list[commandAt] then
               end
             end
           end
-        elseif n <= 101 then
-          F[101] = function(key, limit, state) -- levelOf
+        elseif n <= 99 then
+          F[99] = function(key, limit, state) -- levelOf
             local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[53](key, since), 0) -- Holds.heldUnits
+            return math.max(limit.algorithm.consumed(limit, state) - F[52](key, since), 0) -- Holds.heldUnits
           end
         else
-          F[102] = function(parts) -- Levels.ofParts
+          F[100] = function(parts) -- Levels.ofParts
             local levels = nil
             for _2, part in ipairs(parts) do
               if byKey[part.position].hasThresholds then
@@ -3484,17 +3486,17 @@ if nextKey or list and list[commandAt] then
                 F[5](key, 0) -- KeyState.peek
                 levels = levels or {}
                 for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[101](key, limit, key.states[index]) -- levelOf
+                  levels[#levels + 1] = F[99](key, limit, key.states[index]) -- levelOf
                 end
               end
             end
             return levels
           end
         end
-      elseif n <= 106 then
-        if n <= 104 then
-          if n <= 103 then
-            F[103] = function(before, after) -- Levels.push
+      elseif n <= 104 then
+        if n <= 102 then
+          if n <= 101 then
+            F[101] = function(before, after) -- Levels.push
               length = length + 1
               items[length] = '!'
               for _2, level in ipairs(before) do
@@ -3507,23 +3509,23 @@ if nextKey or list and list[commandAt] then
               end
             end
           else
-            F[104] = function(choice) -- Metadata.forChoice
+            F[102] = function(choice) -- Metadata.forChoice
               return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
           end
-        elseif n <= 105 then
-          F[105] = function(key) -- ownMetadata
+        elseif n <= 103 then
+          F[103] = function(key) -- ownMetadata
             if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
             return key.metadata
           end
         else
-          F[106] = function(key) -- readMarkedPiece
+          F[104] = function(key) -- readMarkedPiece
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[105](key) -- ownMetadata
+            local metadata = F[103](key) -- ownMetadata
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -3532,21 +3534,21 @@ if nextKey or list and list[commandAt] then
             return 33 + textBytes + 1
           end
         end
-      elseif n <= 108 then
-        if n <= 107 then
-          F[107] = function(key) -- Metadata.loadInactive
-            local metadata = F[105](key) -- ownMetadata
+      elseif n <= 106 then
+        if n <= 105 then
+          F[105] = function(key) -- Metadata.loadInactive
+            local metadata = F[103](key) -- ownMetadata
             if not metadata.inactive then
               local text = metadata.inactiveText
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[92](text, 25, key.name) or {} -- Counts.decode
+              metadata.inactive = F[90](text, 25, key.name) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
         else
-          F[108] = function(key) -- Metadata.encodeHeader
+          F[106] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3559,19 +3561,19 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[93](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[91](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
         end
-      elseif n <= 109 then
-        F[109] = function(key, blockUs) -- Metadata.block
-          local metadata = F[105](key) -- ownMetadata
+      elseif n <= 107 then
+        F[107] = function(key, blockUs) -- Metadata.block
+          local metadata = F[103](key) -- ownMetadata
           if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
         end
       else
-        F[110] = function(key) -- Metadata.storeChoice
+        F[108] = function(key) -- Metadata.storeChoice
           if key.metadata.isShared then
             key.metadata = key.policy.metadata
           else
@@ -3579,12 +3581,12 @@ if nextKey or list and list[commandAt] then
           end
         end
       end
-    elseif n <= 126 then
-      if n <= 118 then
-        if n <= 114 then
-          if n <= 112 then
-            if n <= 111 then
-              F[111] = function(items2) -- OldestWaiters.decodeWaiter
+    elseif n <= 124 then
+      if n <= 116 then
+        if n <= 112 then
+          if n <= 110 then
+            if n <= 109 then
+              F[109] = function(items2) -- OldestWaiters.decodeWaiter
                 local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
                 local places = {}
                 for index = 4, #items2, 2 do
@@ -3593,7 +3595,7 @@ if nextKey or list and list[commandAt] then
                 return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
               end
             else
-              F[112] = function(place) -- readOldest
+              F[110] = function(place) -- readOldest
                 local value = place.position and values[place.position]
                 if not value or #value < 24 then return nil end
                 local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3602,24 +3604,24 @@ if nextKey or list and list[commandAt] then
                 return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
               end
             end
-          elseif n <= 113 then
-            F[113] = function(waiter, partIndex) -- OldestWaiters.isBehind
-              local oldest = F[112](waiter.places[partIndex]) -- readOldest
+          elseif n <= 111 then
+            F[111] = function(waiter, partIndex) -- OldestWaiters.isBehind
+              local oldest = F[110](waiter.places[partIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
             end
           else
-            F[114] = function(oldLimit, mark, limit) -- carryMark
-              if not F[135](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+            F[112] = function(oldLimit, mark, limit) -- carryMark
+              if not F[133](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
               local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
               return hasMoved and -mark or mark
             end
           end
-        elseif n <= 116 then
-          if n <= 115 then
-            F[115] = function(recordedPart, policy) -- carryReceipt
+        elseif n <= 114 then
+          if n <= 113 then
+            F[113] = function(recordedPart, policy) -- carryReceipt
               local rules = recordedPart.rules
               local zeros = string.rep('\000', 512)
-              local oldCounts = F[92](rules .. '|' .. zeros, 1, '') -- Counts.decode
+              local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
               if not oldCounts then return nil end
               local oldLimits, oldWidth = {}, 0
               for index, count in ipairs(oldCounts) do
@@ -3645,13 +3647,13 @@ if nextKey or list and list[commandAt] then
                 end
                 oldMarks, oldLacking = marks, nil
               until true
-              F[132](policy) -- Rules.nameLimits
-              local kept = F[140](oldCounts, policy.limits) -- SameLimit.keptCounts
+              F[130](policy) -- Rules.nameLimits
+              local kept = F[138](oldCounts, policy.limits) -- SameLimit.keptCounts
               local marks, lacking = {}, {}
               for index, limit in ipairs(policy.limits) do
                 local count = kept[index]
                 if count then
-                  marks[index] = F[114](count.limit, oldMarks[count.index], limit) -- carryMark
+                  marks[index] = F[112](count.limit, oldMarks[count.index], limit) -- carryMark
                   lacking[index] = oldLacking and oldLacking[count.index] or 0
                 else
                   marks[index], lacking[index] = 0, recordedPart.cost
@@ -3660,12 +3662,12 @@ if nextKey or list and list[commandAt] then
               return marks, lacking
             end
           else
-            F[116] = function(passed) -- createRefunds
+            F[114] = function(passed) -- createRefunds
               return { passed = passed, positions = {}, sizes = {} }
             end
           end
-        elseif n <= 117 then
-          F[117] = function(refunds) -- totalOf
+        elseif n <= 115 then
+          F[115] = function(refunds) -- totalOf
             local total = refunds.passed
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -3673,33 +3675,33 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[118] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[117](refunds) -- totalOf
+          F[116] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[115](refunds) -- totalOf
           end
         end
-      elseif n <= 122 then
-        if n <= 120 then
-          if n <= 119 then
-            F[119] = function(refunds, fullAt) -- Refunds.markTaken
-              local position = F[118](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 120 then
+        if n <= 118 then
+          if n <= 117 then
+            F[117] = function(refunds, fullAt) -- Refunds.markTaken
+              local position = F[116](refunds, fullAt) -- Refunds.positionOf
               local lastPosition = refunds.positions[#refunds.positions]
-              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[117](refunds), {}, {} end -- totalOf
+              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[115](refunds), {}, {} end -- totalOf
               return position
             end
           else
-            F[120] = function(policy) -- rulesIdOf
+            F[118] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
           end
-        elseif n <= 121 then
-          F[121] = function(numbers) -- splitByLimit
+        elseif n <= 119 then
+          F[119] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local passed, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[116](passed) -- createRefunds
+              local refunds = F[114](passed) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3708,37 +3710,37 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[122] = function(key, text) -- Refunds.decode
+          F[120] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[121](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[120](key.policy) then return stored end -- rulesIdOf
+            local stored = F[119](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[118](key.policy) then return stored end -- rulesIdOf
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[117](refunds)) -- totalOf
+              largest = math.max(largest, F[115](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, #key.limits do
-              byLimit[index] = F[116](largest) -- createRefunds
+              byLimit[index] = F[114](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 124 then
-        if n <= 123 then
-          F[123] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 122 then
+        if n <= 121 then
+          F[121] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
               local numbers = { refunds.passed, #refunds.positions }
               for index, position in ipairs(refunds.positions) do
                 numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
               end
-              text = text .. pack(F[58](#numbers), unpack(numbers)) -- Numbers.formatOf
+              text = text .. pack(F[57](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
             end
-            return hasAny and F[120](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[118](policy) .. text or '' -- rulesIdOf
           end
         else
-          F[124] = function(limit, state, clearsPrevious) -- clearLimit
+          F[122] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
               if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
               if now < state[3] then state[2] = state[5] end
@@ -3751,15 +3753,15 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         end
-      elseif n <= 125 then
-        F[125] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+      elseif n <= 123 then
+        F[123] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
               local key = F[2](position) -- Keys.forChange
               local limit = key.limits[onlyLimit]
-              F[124](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-              if limit.entries then F[51](limit.entries) end -- Entries.delete
+              F[122](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              if limit.entries then F[50](limit.entries) end -- Entries.delete
             end
           else
             do
@@ -3774,10 +3776,10 @@ if nextKey or list and list[commandAt] then
               key.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[107](key) -- Metadata.loadInactive
-                  local oldInactive = F[107](oldKey) -- Metadata.loadInactive
+                  local inactive = F[105](key) -- Metadata.loadInactive
+                  local oldInactive = F[105](oldKey) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local ends = count.limit.keepsPrevious and F[124](count.limit, count.state) -- clearLimit
+                    local ends = count.limit.keepsPrevious and F[122](count.limit, count.state) -- clearLimit
                     if ends then
                       inactive[#inactive + 1] = count
                       key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, ends)
@@ -3785,7 +3787,7 @@ if nextKey or list and list[commandAt] then
                   end
                   local hasTotal = #inactive > 0
                   for index, limit in ipairs(oldKey.limits) do
-                    local ends = F[124](limit, oldKey.states[index]) -- clearLimit
+                    local ends = F[122](limit, oldKey.states[index]) -- clearLimit
                     hasTotal = hasTotal or ends ~= nil
                   end
                   if hasTotal then key.states, key.metadata.choice = oldKey.states, oldKey.metadata.choice end
@@ -3799,7 +3801,7 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       else
-        F[126] = function(durationUs) -- formatDuration
+        F[124] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3808,29 +3810,29 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       end
-    elseif n <= 134 then
-      if n <= 130 then
-        if n <= 128 then
-          if n <= 127 then
-            F[127] = function(limit) -- impliedId
+    elseif n <= 132 then
+      if n <= 128 then
+        if n <= 126 then
+          if n <= 125 then
+            F[125] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[23](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[126](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[124](limit.windowUs) or limit.rule) -- formatDuration
             end
           else
-            F[128] = function(limit, text) -- nameLimit
+            F[126] = function(limit, text) -- nameLimit
               limit.text = text
               limit.isOwnRule = string.sub(text, 1, 1) == '~'
               limit.countId = limit.isOwnRule and string.sub(text, 2) or text
               limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[127](limit) -- impliedId
+              limit.id = string.match(limit.countId, '^(.*)=') or F[125](limit) -- impliedId
             end
           end
-        elseif n <= 129 then
-          F[129] = function(rule, pattern) -- numbersIn
+        elseif n <= 127 then
+          F[127] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -3839,35 +3841,35 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[130] = function(rule) -- createKnownLimit
+          F[128] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[129]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[127]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
         end
-      elseif n <= 132 then
-        if n <= 131 then
-          F[131] = function(rule) -- createUnknownLimit
+      elseif n <= 130 then
+        if n <= 129 then
+          F[129] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         else
-          F[132] = function(policy) -- Rules.nameLimits
+          F[130] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[128](limit, nextText()) -- nameLimit
+              F[126](limit, nextText()) -- nameLimit
             end
           end
         end
-      elseif n <= 133 then
-        F[133] = function(limit) -- familyOf
+      elseif n <= 131 then
+        F[131] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -3876,23 +3878,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       else
-        F[134] = function(first, second) -- SameLimit.hasSameFamily
-          return F[133](first) == F[133](second) -- familyOf, familyOf
+        F[132] = function(first, second) -- SameLimit.hasSameFamily
+          return F[131](first) == F[131](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 138 then
-      if n <= 136 then
-        if n <= 135 then
-          F[135] = function(first, second) -- SameLimit.hasSamePace
-            return F[134](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+    elseif n <= 136 then
+      if n <= 134 then
+        if n <= 133 then
+          F[133] = function(first, second) -- SameLimit.hasSamePace
+            return F[132](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
           end
         else
-          F[136] = function(limit) -- hasName
+          F[134] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 137 then
-        F[137] = function(oldCounts, limits) -- countUses
+      elseif n <= 135 then
+        F[135] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -3907,36 +3909,36 @@ if nextKey or list and list[commandAt] then
           return { byId = byId, byUnit = byUnit }
         end
       else
-        F[138] = function(old, new, uses) -- isSameLimit
+        F[136] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.isOwnRule or new.isOwnRule then return false end
-          if F[136](old) and F[136](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[136](old) or F[136](new)) and F[135](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[134](old) and F[134](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[134](old) or F[134](new)) and F[133](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 140 then
-      if n <= 139 then
-        F[139] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 138 then
+      if n <= 137 then
+        F[137] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[138](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[136](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[140] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[137](oldCounts, limits) -- countUses
+        F[138] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[135](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[139](oldCounts, limit, uses) -- findSameCount
-            if count and F[134](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[137](oldCounts, limit, uses) -- findSameCount
+            if count and F[132](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 141 then
-      F[141] = function(parts) -- TakeOrCharge.run
+    elseif n <= 139 then
+      F[139] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -3945,8 +3947,8 @@ if nextKey or list and list[commandAt] then
           if not wasTaken and part.cost > 0 then
             do
               local key = F[2](part.position) -- Keys.forChange
-              if key.policy.hasCounts then F[110](key) end -- Metadata.storeChoice
-              F[55](key, part.cost) -- KeyState.charge
+              if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
+              F[54](key, part.cost) -- KeyState.charge
             end
           end
         end
@@ -3957,21 +3959,21 @@ if nextKey or list and list[commandAt] then
           length = replyLength
           length = length + 1
           items[length] = 0
-          F[76](parts) -- Answers.pushPeeks
+          F[74](parts) -- Answers.pushPeeks
         end
       end
     else
-      F[142] = function(parts) -- Usage.run
+      F[140] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[77](key, 0, lastChoice) -- Answers.pushPrefix
+        F[75](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[52](key2) -- Holds.list
+          local holds = F[51](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4016,4 +4018,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script dea66b3d8d94a6111e9b2a1fb1f683612ed63f07 and "user_script:12", see line 12.
+-- If an error of Redis names the script 6cbf3477704b0dde74a5c3015984a35365d29aed and "user_script:12", see line 12.

@@ -28,7 +28,7 @@ export const USAGE = {
   inlined:
     words(`Reply.push Reply.pushWait Policies.splitHeader readStates latestUse readHead refillTime
     Holds.changeKey endHold matchParts Records.readParts PartAnswer.readMarks Records.read
-    KeyState.giveBack`),
+    KeyState.giveBack setEntryUnits`),
   /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */
   cached: {
     pack: "struct.pack",

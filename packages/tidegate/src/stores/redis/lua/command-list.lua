@@ -1,4 +1,4 @@
--- Reads the list of a call: all commands besides the checks of plain limits. protocol/command.ts writes it.
+-- Reads the list of a call: all commands besides the checks of plain limits. protocol/encode-command.ts writes it.
 --
 -- The commands follow each other in one flat list. A part is one key of a command, with its cost.
 --

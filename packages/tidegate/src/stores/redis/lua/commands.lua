@@ -24,6 +24,9 @@ local Commands = {}
 
 local list = Call.list
 
+-- Tells the client that a key had a count that this version cannot read.
+local SKIPPED_COUNT_MARKER = '!?'
+
 -- Blocks a key for `blockUs`, or ends its block if that is false.
 local function blockKey(parts, blockUs)
   local key = Keys.forChange(parts[1].position)
@@ -42,6 +45,7 @@ local function peekKeys(parts)
   Answers.pushPeeks(parts)
 end
 
+-- Twin of LETTERS in protocol/encode-command.ts.
 -- A table by letter would define the functions of all commands in each call.
 local function findCommand(letter)
   if letter == 't' or letter == 'T' then
@@ -92,13 +96,14 @@ function Commands.run(nextKey, nextCommand)
 
   local commandAt = nextCommand
   while list and list[commandAt] do
+    -- The linker inlines a call only if its result goes into a new variable.
     local nextAt = runCommand(commandAt)
     commandAt = nextAt
   end
 
   Keys.writeChanged()
   if Reply.hasSkippedCount then
-    Reply.push('!?')
+    Reply.push(SKIPPED_COUNT_MARKER)
   end
 end
 

@@ -20,6 +20,11 @@ Entries.SKIP_ALL = 2 ^ 31
 -- The number of entries to pass to one command. Lua cannot unpack many more.
 local MAX_PUSHED = 1000
 
+-- Makes a limit of a policy a metatable, so that the limits of its keys can inherit from it.
+function Entries.makeInheritable(limit)
+  limit.__index = limit
+end
+
 -- Gives a key limits of its own. Those with entries get the fields above, and inherit the others from the policy's.
 function Entries.bindLimits(key, isPeek)
   local limits = { unpack(key.policy.limits) }
@@ -27,7 +32,6 @@ function Entries.bindLimits(key, isPeek)
     local limit = limits[index]
     if limit.suffix then
       local own = { entries = key.name .. limit.suffix, isReadOnly = isPeek, skip = 0, mayLackExpiry = false }
-      limit.__index = limit
       limits[index] = setmetatable(own, limit)
     end
   end

@@ -52,7 +52,8 @@ function Give.run(parts, ...)
   end
 
   local key = Keys.forChange(parts[1].position)
-  local isGiven = KeyState.giveBack(key, units, options.receipt, options.undoneRecord)
+  local isRollback = options.undoneRecord ~= false
+  local isGiven = KeyState.giveBack(key, units, options.receipt, isRollback)
   if isGiven and options.hold then
     Holds.changeKey(key, options.hold, -units)
   end

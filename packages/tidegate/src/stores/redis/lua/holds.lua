@@ -22,12 +22,17 @@ local MAX_HOLDS = 128
 -- The time to retry for a request that lacks only held units.
 Holds.RETRY_US = 1000000
 
+-- The end of a reservation is rounded up to a multiple of its ttl, so that many share one hold. With a ttl of 60 s,
+-- all that end between 12:00:01 and 12:01:00 share the hold that ends at 12:01:00.
+local function endOfHold(reservation)
+  return reservation.ends + -reservation.ends % reservation.ttlUs
+end
+
 -- Adds units to the hold of a reservation, or removes them if they are below 0. It also drops the holds that have
 -- ended. Returns the new entries, and whether that hold is among them.
 -- `reservation` has the `periodStart` of its units, the instant at which it `ends`, and its `ttlUs`.
 function Holds.change(entries, reservation, addedUnits)
-  -- Rounded up to a multiple of the ttl, so that reservations share their hold.
-  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+  local ownEnd = endOfHold(reservation)
   local ownUnits, kept, otherHolds = addedUnits, '', 0
 
   for offset = 1, #entries, ENTRY_BYTES do

@@ -1,4 +1,5 @@
--- Operations on all limits of one key: peek, take, charge and give back. Twin of algorithms/state/key-state.ts.
+-- Operations on all limits of one key: peek, take, charge and give back.
+-- Twin of algorithms/state/key-state.ts and receipts.ts.
 --
 -- keys.lua describes the table of a key, and algorithms.lua the operations on one limit. A soft limit counts like any
 -- other, but never denies. A receipt identifies the units of a take by a `mark` for each limit (receipts.lua).

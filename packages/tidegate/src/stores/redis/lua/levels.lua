@@ -1,4 +1,4 @@
--- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/memory-keys.ts.
+-- The levels of keys whose policies have thresholds. Twin of levelsOf() in memory/key-steps.ts.
 --
 -- The level of a limit is its units in use, without those that open reservations hold. The client compares the levels
 -- before and after a command, to find the thresholds that it has crossed. They follow the answer to the command:

@@ -75,14 +75,13 @@ local function runCheck(key, policyAt, cost)
   until not needsSecondAttempt
 end
 
--- Returns the costs of a key's checks: either the only one, or the list of several.
+-- Returns the cost of a key's first check, and the list of all costs if it has several checks.
 local function readCosts(costs)
   if costs == ONE_CHECK_OF_COST_1 then
     return 1, nil
-  elseif type(costs) == 'table' then
-    return nil, costs
   end
-  return costs, nil
+  local costList = type(costs) == 'table' and costs
+  return costList and costList[1] or costs, costList
 end
 
 -- Runs the checks of one key, and writes it once. If the key needs the second stage, returns true and changes nothing.
@@ -90,13 +89,13 @@ local function checkKey(policyAt, position, costs)
   local stored, replyLength = Call.values[position], Reply.length
   local key = { value = stored, isDeferred = false, oldEnd = nil, newEnd = nil }
 
-  local onlyCost, costList = readCosts(costs)
-  for index = 1, onlyCost and 1 or #costList do
-    runCheck(key, policyAt, onlyCost or costList[index])
-    if key.isDeferred then
-      break
-    end
-  end
+  local cost, costList = readCosts(costs)
+  local index = 1
+  repeat
+    runCheck(key, policyAt, cost)
+    index = index + 1
+    cost = costList and costList[index]
+  until not cost or key.isDeferred
 
   if key.isDeferred then
     Reply.rewindTo(replyLength)

@@ -16,6 +16,7 @@
 
 local Algorithms = require('algorithms')
 local Call = require('call')
+local Entries = require('entries')
 local Metadata = require('metadata')
 local Numbers = require('numbers')
 
@@ -75,6 +76,7 @@ local function addLimit(policy, at)
   end
   if limit.suffix then
     policy.hasEntries = true
+    Entries.makeInheritable(limit)
   end
   return at + 1 + algorithm.arity
 end

@@ -193,14 +193,12 @@ end
 
 -- Whether there is a permit at all, and one for each cost above 0.
 local function hasAllPermits(parts, holdsPermit)
-  local hasAny = false
+  local hasAny, lacksAny = false, false
   for _, part in ipairs(parts) do
-    if part.cost > 0 and not holdsPermit[part] then
-      return false
-    end
     hasAny = hasAny or holdsPermit[part]
+    lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
   end
-  return hasAny
+  return hasAny and not lacksAny
 end
 
 -- Restarts the ttl of a reservation's permits and records. If all its limits are concurrency limits (`hasOnlyPermits`),
@@ -212,11 +210,8 @@ function Reservations.extend(parts, permitId, hasOnlyPermits)
   end
 
   local outcome = extendRecords(parts, holdsPermit)
-  local isDone = outcome == EXTENDED
-  if outcome == NOTHING_RESERVED and hasOnlyPermits then
-    isDone = hasAllPermits(parts, holdsPermit)
-  end
-
+  local holdsAllPermits = hasAllPermits(parts, holdsPermit)
+  local isDone = outcome == EXTENDED or outcome == NOTHING_RESERVED and hasOnlyPermits and holdsAllPermits
   Reply.push(isDone and Reply.DONE or Reply.DENIED)
   Answers.pushStates(parts)
 end

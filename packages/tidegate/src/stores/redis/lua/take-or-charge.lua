@@ -27,6 +27,7 @@ end
 function TakeOrCharge.run(parts)
   local replyLength = Reply.length
   local isAllowed, delays = Take.run(parts)
+  -- No part had a wait, so all costs were taken.
   if not delays then
     return
   end

@@ -8,7 +8,10 @@
 //   "=" + roster    -number
 //   id of a node    number × SPAN + the instant at which its announcement ends, in milliseconds
 //
-// The script is sent as text with each announcement, so it has no comments.
+// SPAN is 2^43 ms, which covers all instants until the year 2248. Scores are then exact for 1,023 rosters.
+//
+// The script is sent as text with each announcement, so it has no comments. It stands here in four consecutive pieces,
+// which share their variables, so that each piece can have a comment.
 
 /** Arguments: the id of the node, how many milliseconds its announcement lasts (0 removes it), and its roster. */
 const READ_ARGUMENTS = `
