@@ -4,6 +4,9 @@
 //
 // But a flood must still be blocked, and these guesses may deny all of it. So such denials are added to a tally, and
 // the excess is certain once the tally alone is above the limit. Lua twin: redis/lua/certain-excess.lua.
+//
+// For example, a limit is 10, and one reservation holds all 10 units. The next request is denied, but starts no block:
+// the reservation may be settled with 1. The eleventh such denial within HELD_RETRY_US does start one.
 
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import {
@@ -26,6 +29,7 @@ interface Denial {
 
 /** An addition to a tally. A tally starts anew in each window of the clock. */
 interface TallyStep {
+  /** The kind of guess and the index of the limit, such as "held0". Saved ledgers contain these names. */
   readonly name: string;
   readonly windowUs: number;
   /** The tally is raised to this before `amount` is added. */
@@ -44,8 +48,11 @@ export function recordDenial(steps: KeySteps, { part, state: keyState, waits }: 
     if (!takesBack(limit)) return true;
 
     const held = sumHeldUnits(steps.ledgers.holdsOf(part, now), now, periodStartOf(limit, state));
-    const step = planTallyStep(limit, state, { cost: part.cost, held });
-    if (step === undefined) return true;
+    const { cost } = part;
+    const step =
+      tallyForHolds(limit, state, cost, held) ?? tallyForWeighting(limit, state, cost, held);
+    const restsOnGuess = step !== undefined;
+    if (!restsOnGuess) return true;
 
     const total = addToTally(steps, part, step, now);
     return total > limit.limit;
@@ -53,17 +60,25 @@ export function recordDenial(steps: KeySteps, { part, state: keyState, waits }: 
   return isExceededByLimit.includes(true);
 }
 
-/** Returns how to tally a denial that rests on a guess; undefined if the spent units alone leave no room. */
-function planTallyStep(
+/** Applies if the cost would fit without the held units. That cost may be an estimate too, so it counts requests. */
+function tallyForHolds(
   limit: CompiledLimit,
   state: State,
-  { cost, held }: { cost: number; held: number },
+  cost: number,
+  held: number,
 ): TallyStep | undefined {
   const fitsWithoutHeld = held > 0 && consumed(limit, state) - held + cost <= limit.limit;
-  if (fitsWithoutHeld) {
-    // The denied cost may be an estimate too, so this tally counts requests.
-    return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
-  }
+  if (!fitsWithoutHeld) return undefined;
+  return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
+}
+
+/** Applies if the cost would fit into a sliding window without the weighted share of the previous window. */
+function tallyForWeighting(
+  limit: CompiledLimit,
+  state: State,
+  cost: number,
+  held: number,
+): TallyStep | undefined {
   if (limit.algorithm !== "sliding-window") return undefined;
 
   const spentInWindow = Math.max(countOf(state) - held, 0);

@@ -2,19 +2,47 @@
 // being limited must stay, and the best victim is the one that would soon have expired anyway. To search all keys would
 // take too long, so we compare a random sample.
 
+import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
 import { FIRST_SLOT, type KeyTable } from "./key-table.ts";
+import type { KeyLocation, NamedTable, PolicyTables } from "./policy-tables.ts";
+
+/** The keys that the running command uses. They must not be evicted or moved. */
+export type KeptKeys = readonly { readonly location: KeyLocation }[];
 
 /** The best of 16 keys is in the best 6 % on average. */
 const SAMPLED_KEYS = 16;
 /** A draw may hit a free slot, and most slots are free after large keys have replaced small ones. */
 const MAX_DRAWS_PER_KEY = 16;
 
+/** Tries the largest table first, so that a flood of keys evicts itself, and then the table of the new key's policy. */
+export function findVictim(
+  tables: PolicyTables,
+  policy: Policy,
+  random: Random,
+  now: number,
+  kept?: KeptKeys,
+): (NamedTable & KeyLocation) | undefined {
+  const own = { name: policy.name, table: tables.tableOf(policy) };
+  let largest = own;
+  for (const candidate of tables.tables()) {
+    if (candidate.table.size > largest.table.size) largest = candidate;
+  }
+
+  for (const { name, table } of [largest, own]) {
+    const isKept = (slot: number) =>
+      kept?.some(({ location }) => location.slot === slot && location.table === table) ?? false;
+    const slot = chooseVictim(table, random, now, isKept);
+    if (slot !== undefined) return { name, table, slot };
+  }
+  return undefined;
+}
+
 /**
  * Returns the slot of the key to evict, or undefined if no key in the sample may go.
  * @param isKept whether the running command uses a slot.
  */
-export function chooseVictim(
+function chooseVictim(
   table: KeyTable,
   random: Random,
   now: number,

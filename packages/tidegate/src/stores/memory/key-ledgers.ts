@@ -57,15 +57,15 @@ const EMPTY_LEDGER = {
 
 export class KeyLedgers {
   readonly records: Records<KeyLedger>;
-  #noRefundsUs = 0;
+  #initialRefundsUs = 0;
 
   constructor(bounds: RecordBounds) {
     this.records = new Records(bounds);
   }
 
   /** The sum of refunds with which a new ledger starts. It is 0 unless the wall clock was changed: see followClock. */
-  get noRefundsUs(): number {
-    return this.#noRefundsUs;
+  get initialRefundsUs(): number {
+    return this.#initialRefundsUs;
   }
 
   /** Finds a key's ledger, adapted to the policy's limits. */
@@ -86,7 +86,7 @@ export class KeyLedgers {
       ...EMPTY_LEDGER,
       name: nameOfLedger(policy, key),
       rules: policy.rules,
-      refunds: createRefundsByLimit(policy, this.#noRefundsUs),
+      refunds: createRefundsByLimit(policy, this.#initialRefundsUs),
     };
   }
 
@@ -138,17 +138,18 @@ export class KeyLedgers {
     this.records.restore({ ...EMPTY_LEDGER, ...saved, bytes: bytesOf(saved) });
   }
 
-  restoreNoRefundsUs(us: number): void {
-    this.#noRefundsUs = us;
+  restoreInitialRefundsUs(us: number): void {
+    this.#initialRefundsUs = us;
   }
 
   /**
    * Follows a change of the wall clock by `us`. The state of a token bucket moves with the clock, but the receipts that
-   * callers hold cannot. They stay valid because every sum of refunds moves the other way.
+   * callers hold cannot. A receipt has a position, and its units return at that position minus the sum of refunds. So
+   * every sum moves the other way: after a step of +10 s, a sum of 0 becomes -10 s, and the position 5 s means 15 s.
    */
   followClock(us: number): void {
     this.records.followClock(us);
-    this.#noRefundsUs -= us;
+    this.#initialRefundsUs -= us;
 
     for (const { refunds, holds, tallies } of this.records.values()) {
       for (const refund of refunds) {

@@ -2,6 +2,10 @@
 //
 // A permit is normally part of its key's state. But if the store was full when it was taken, it is in the count that
 // the key shares with other keys. So each search tries both locations.
+//
+// A key may be stored under other limits than a call names, and must be converted before its permits can be used. A
+// take converts its keys in any case, so its search may do that too. But a release or an extension with an unknown id
+// must leave the key as it is. So these two first look for the permit read-only, and convert only if it may be there.
 
 import { sameRules } from "../../algorithms/compare-limits.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
@@ -10,8 +14,9 @@ import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
-import { type KeyLocation, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { type KeySpace, permitName } from "./key-space.ts";
 import { advanceState } from "./key-steps.ts";
+import { type KeyLocation, stateAt } from "./policy-tables.ts";
 
 /** Does something with a permit in a key's state. Returns false or undefined if the permit is not there. */
 type PermitAction<Result> = (
@@ -27,8 +32,9 @@ export class KeyPermits {
     this.#space = space;
   }
 
+  /** Searches for a take, and converts the key whether or not it has the permit. */
   find(part: Part, id: string, now: number): PermitHeld | undefined {
-    return part.policy.hasPermits ? this.#apply(findPermit, part, id, now) : undefined;
+    return part.policy.hasPermits ? this.#convertAndApply(findPermit, part, id, now) : undefined;
   }
 
   /** Of the permits that the parts hold under an id, returns the one that ends first. */
@@ -51,17 +57,17 @@ export class KeyPermits {
   /** Returns whether the key held the permit. */
   release(part: Part, id: string, now: number): boolean {
     if (!this.#mayHold(part, id, now)) return false;
-    return this.#apply(releasePermit, part, id, now) === true;
+    return this.#convertAndApply(releasePermit, part, id, now) === true;
   }
 
   /** Restarts the ttl of a permit. Returns whether the key held it. */
   extend(part: Part, id: string, now: number): boolean {
     if (!this.#mayHold(part, id, now)) return false;
-    return this.#apply(extendPermit, part, id, now) === true;
+    return this.#convertAndApply(extendPermit, part, id, now) === true;
   }
 
-  /** Applies an action at the key's own location, or else at its shared one. It converts both to the part's limits. */
-  #apply<Result>(
+  /** Applies an action at the key's own location, or else at its shared one. */
+  #convertAndApply<Result>(
     action: PermitAction<Result>,
     { policy, key }: Part,
     id: string,
@@ -79,7 +85,7 @@ export class KeyPermits {
     return applyAt(this.#space.findShared(policy, key, now));
   }
 
-  /** Looks for a permit without a change to the key, because a call with an unknown id must not convert its state. */
+  /** The read-only search. It does not look into a shared count: if the key has one, the permit may be there. */
   #mayHold(part: Part, id: string, now: number): boolean {
     const state = this.#readState(part, now);
     if (state !== undefined && containsPermit(state, id, now)) return true;

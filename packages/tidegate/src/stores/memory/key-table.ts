@@ -2,10 +2,8 @@
 // key's limits. The numbers are in chunks of typed arrays, so a million keys cost the garbage collector nothing, and
 // growth copies nothing.
 //
-// Some keys need more than numbers. That is kept in arrays by slot, which stay empty until the first key needs them:
-// - entries: the log of a sliding log, or the permits of a concurrency limit;
-// - metadata: a block, the limits that the last request chose, and the counts of limits that are no longer in force;
-// - the key's own limits, if the policy has changed or requests choose among plans.
+// For example, with 2 numbers for each key and 1,024 slots in a chunk, slot 1,025 has the numbers 2 and 3 of the second
+// chunk. Anything that is not a number, such as a log or a block, is kept by slot in SlotExtras.
 
 import { carryOver } from "../../algorithms/changed-limits.ts";
 import { type ClockStep, followClock } from "../../algorithms/clock-step.ts";
@@ -14,16 +12,16 @@ import { longestReset, peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, isLimited } from "../../algorithms/dispatch.ts";
 import {
   advanceMetadata,
-  bytesOfMetadata,
   followClockMetadata,
   isLimiting,
   type KeyMetadata,
   metadataOf,
   NO_METADATA,
 } from "../../algorithms/state/metadata.ts";
-import { type KeyEntries, mapLimits, type State, widthOf } from "../../algorithms/state/state.ts";
+import { mapLimits, type State, widthOf } from "../../algorithms/state/state.ts";
 import { LargeMap } from "../../platform/large-map.ts";
-import { type MemoryUsage, SharedValues } from "./shared-values.ts";
+import type { MemoryUsage } from "./shared-values.ts";
+import { SlotExtras } from "./slot-extras.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
 
 type Limits = readonly CompiledLimit[];
@@ -43,7 +41,10 @@ const KEY_BYTES = 64;
 
 /** Only this class writes its public fields. They have no getters, because every check reads them. */
 export class KeyTable {
-  /** Whether keys may have metadata or limits of their own. If so, call convert() before you decide on a slot. */
+  /**
+   * False as long as all keys have the same limits and no metadata, so that a check can decide on the numbers alone.
+   * Once it is true, a key must go through convert() before each decision.
+   */
   isMixed = false;
   /** How often the table has shrunk, which moves keys to other slots. */
   shrinks = 0;
@@ -62,22 +63,16 @@ export class KeyTable {
   readonly #chunks: Float64Array[] = [];
   /** Marks the keys whose last request was denied. */
   #denied = new SlotFlags();
-  /** The limits of all slots, unless the table is mixed. */
+  /** The limits of each key that has none of its own. They no longer change once the table is mixed. */
   #commonLimits: Limits;
-  #limitsBySlot: Limits[] = [];
-  #entries: (KeyEntries | undefined)[] | undefined;
-  #metadata: (KeyMetadata | undefined)[] | undefined;
-
+  #extras: SlotExtras;
   readonly #usage: MemoryUsage;
-  readonly #sharedValues: SharedValues;
-  /** The size of each slot's entries and metadata, as last added to the usage. */
-  readonly #extraBytes: number[] = [];
 
   constructor(limits: Limits, usage: MemoryUsage) {
     this.#commonLimits = limits;
     this.#width = widthOf(limits);
     this.#usage = usage;
-    this.#sharedValues = new SharedValues(usage);
+    this.#extras = new SlotExtras(usage);
     this.#addChunk();
   }
 
@@ -109,20 +104,21 @@ export class KeyTable {
   }
 
   limitsOf(slot: number): Limits {
-    return this.isMixed ? this.#limitsBySlot[slot]! : this.#commonLimits;
+    if (!this.isMixed) return this.#commonLimits;
+    return this.#extras.ownLimits[slot] ?? this.#commonLimits;
   }
 
   /** Returns a view of the slot: a change of its numbers changes the key. */
   stateOf(slot: number, now: number): State {
     const numbers = this.#chunks[slot >> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * this.#width;
-    return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
+    return { numbers, at, now, entries: this.#extras.entries?.[slot], index: 0 };
   }
 
   /** Like stateOf(), with the metadata. Plain checks need none, and are faster without. */
   stateWithMetadata(slot: number, now: number): State {
     const state = this.stateOf(slot, now);
-    const metadata = this.#metadata?.[slot];
+    const metadata = this.#extras.metadata?.[slot];
     return metadata === undefined ? state : { ...state, metadata };
   }
 
@@ -130,7 +126,7 @@ export class KeyTable {
   isLimited(slot: number, now: number): boolean {
     if (this.#denied.has(slot)) return true;
 
-    const metadata = this.#metadata?.[slot];
+    const metadata = this.#extras.metadata?.[slot];
     if (metadata !== undefined && isLimiting(metadata, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
   }
@@ -171,9 +167,7 @@ export class KeyTable {
     this.#usage.bytes -= bytesOfKey(key, this.#width);
 
     this.markDenied(slot, false);
-    if (this.isMixed) this.#setLimits(slot, this.#commonLimits);
-    this.#setEntries(slot, undefined);
-    this.#setMetadata(slot, undefined);
+    this.#extras.clear(slot);
     this.#freeSlots.push(slot);
   }
 
@@ -208,11 +202,8 @@ export class KeyTable {
     this.keys.length = FIRST_SLOT;
     this.#chunks.length = 1;
     this.#freeSlots.length = 0;
-    this.#extraBytes.length = 0;
-    this.#limitsBySlot.length = 0;
     this.#denied = new SlotFlags();
-    this.#entries = undefined;
-    this.#metadata = undefined;
+    this.#extras = new SlotExtras(this.#usage);
     this.#lastSweptSlot = NO_SLOT;
     this.shrinks += 1;
 
@@ -224,14 +215,17 @@ export class KeyTable {
 
   // Changes of limits, and of the clock
 
-  /** Announces the limits of the next requests. If the present keys have other limits, the table becomes mixed. */
+  /**
+   * Announces the limits of the next requests. If the present keys have other limits, the table becomes mixed, and each
+   * key is converted at its next request. So a change of a policy costs no pass over a million keys.
+   */
   expectLimits(limits: Limits): void {
     if (this.isMixed || limits === this.#commonLimits) return;
 
     if (this.size === 0 || sameLimits(limits, this.#commonLimits)) {
       this.#commonLimits = limits;
     } else {
-      this.#becomeMixed();
+      this.isMixed = true;
     }
   }
 
@@ -240,10 +234,10 @@ export class KeyTable {
    * Returns whether the key had another list of limits, so that its size may have changed.
    */
   convert(slot: number, limits: Limits, now: number): boolean {
-    const metadata = this.#metadata?.[slot];
+    const metadata = this.#extras.metadata?.[slot];
     if (metadata !== undefined) this.#setMetadata(slot, advanceMetadata(metadata, now));
 
-    const previous = this.#limitsBySlot[slot]!;
+    const previous = this.limitsOf(slot);
     if (previous === limits) return false;
 
     this.#setLimits(slot, limits);
@@ -261,22 +255,9 @@ export class KeyTable {
       const keyState = this.stateOf(slot, ANY_TIME);
       mapLimits(this.limitsOf(slot), keyState, (limit, state) => followClock(limit, state, step));
 
-      const metadata = this.#metadata?.[slot];
+      const metadata = this.#extras.metadata?.[slot];
       if (metadata !== undefined) this.#setMetadata(slot, followClockMetadata(metadata, step));
     }
-  }
-
-  #becomeMixed(): void {
-    if (this.isMixed) return;
-    this.#limitsBySlot = this.keys.map(() => this.#commonLimits);
-    this.isMixed = true;
-  }
-
-  #setLimits(slot: number, limits: Limits): void {
-    const previous = this.#limitsBySlot[slot] ?? this.#commonLimits;
-    if (previous !== this.#commonLimits) this.#sharedValues.releaseLimits(previous);
-    if (limits !== this.#commonLimits) this.#sharedValues.retainLimits(limits);
-    this.#limitsBySlot[slot] = limits;
   }
 
   // Denials, blocks and other data beside the numbers
@@ -287,9 +268,9 @@ export class KeyTable {
     if (denied || this.#denied.count > 0) this.#denied.set(slot, denied);
   }
 
-  /** Call convert() first, which drops a block that has ended. */
+  /** Whether the key had a block at its last convert(). It may have ended since. */
   isBlocked(slot: number): boolean {
-    return (this.#metadata?.[slot]?.blockUs ?? 0) > 0;
+    return (this.#extras.metadata?.[slot]?.blockUs ?? 0) > 0;
   }
 
   /** Blocks a key for `us` microseconds, unless its block lasts longer. */
@@ -312,72 +293,40 @@ export class KeyTable {
     }
   }
 
-  /** Updates the memory usage of a slot. Call it after its entries have changed. */
+  /** Updates the memory usage after a caller has changed the key's log or permits through its state. */
   recountBytes(slot: number): void {
-    if (this.#entries === undefined && this.#metadata === undefined) return;
+    this.#extras.recountBytes(slot);
+  }
 
-    const metadata = this.#metadata?.[slot];
-    let bytes = metadata === undefined || isChoiceOnly(metadata) ? 0 : bytesOfMetadata(metadata);
-    for (const entries of this.#entries?.[slot] ?? []) {
-      bytes += entries?.bytes ?? 0;
+  /** Replaces the key's numbers, and nothing else. It loops, because subarray() would allocate a view for every key. */
+  writeNumbers(slot: number, state: State): void {
+    const { numbers, at } = this.stateOf(slot, state.now);
+    for (let index = 0; index < this.#width; index += 1) {
+      numbers[at + index] = state.numbers[state.at + index]!;
     }
-
-    this.#usage.bytes += bytes - (this.#extraBytes[slot] ?? 0);
-    this.#extraBytes[slot] = bytes;
   }
 
   #writeState(slot: number, state: State): void {
-    const target = this.stateOf(slot, state.now);
-    copyNumbers(state, target, this.#width);
-    this.#setEntries(slot, state.entries);
+    this.writeNumbers(slot, state);
+    this.#extras.setEntries(slot, state.entries);
     this.#setMetadata(slot, metadataOf(state));
   }
 
-  #setEntries(slot: number, entries: KeyEntries | undefined): void {
-    if (entries === undefined && this.#entries === undefined) return;
-
-    this.#entries ??= [];
-    this.#entries[slot] = entries;
-    this.recountBytes(slot);
+  #setLimits(slot: number, limits: Limits): void {
+    this.#extras.setOwnLimits(slot, limits === this.#commonLimits ? undefined : limits);
   }
 
   #metadataAt(slot: number): KeyMetadata {
-    return this.#metadata?.[slot] ?? NO_METADATA;
+    return this.#extras.metadata?.[slot] ?? NO_METADATA;
   }
 
-  #setMetadata(slot: number, metadata: KeyMetadata | undefined): void {
-    const previous = this.#metadata?.[slot];
-    let next = metadata === undefined || isEmpty(metadata) ? undefined : metadata;
-    if (next === previous) return;
-
-    // Many keys have nothing but the same plan, so they share one object.
-    if (previous !== undefined && isChoiceOnly(previous))
-      this.#sharedValues.releaseChoice(previous);
-    if (next !== undefined && isChoiceOnly(next)) next = this.#sharedValues.retainChoice(next);
-
-    this.#becomeMixed();
-    this.#metadata ??= [];
-    this.#metadata[slot] = next;
-    this.recountBytes(slot);
+  #setMetadata(slot: number, metadata: KeyMetadata): void {
+    this.#extras.setMetadata(slot, metadata);
+    if (this.#extras.metadata !== undefined) this.isMixed = true;
   }
 }
 
 /** Returns the size of a key without entries and metadata. A number takes 8 bytes, and a character up to 2. */
 export function bytesOfKey(key: CountName, width: number): number {
   return KEY_BYTES + 8 * width + (typeof key === "string" ? 2 * key.length : 0);
-}
-
-/** Uses a loop, because subarray() would allocate a view for every key. */
-export function copyNumbers(from: State, to: State, width: number): void {
-  for (let index = 0; index < width; index += 1) {
-    to.numbers[to.at + index] = from.numbers[from.at + index]!;
-  }
-}
-
-function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
-  return blockUs === 0 && inactiveUntil === 0;
-}
-
-function isEmpty(metadata: KeyMetadata): boolean {
-  return metadata.choice === "" && isChoiceOnly(metadata);
 }

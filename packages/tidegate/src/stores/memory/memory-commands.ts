@@ -1,34 +1,26 @@
 // Runs the commands of the memory store: everything besides the fast path of a plain check. ports/store.ts defines
-// them. A command has parts, each with a policy, a key and a cost. If it has a request id (`record`), its answer is
-// recorded, so that a retry gets the same answer and is not charged again.
+// them. A command has parts, each with a policy, a key and a cost. A take or a give may also have a request id, in its
+// field `record`; retries.ts then makes sure that it runs only once.
 //
 // Lua twins: redis/lua/commands.lua and take.lua. A differential test keeps both sides equal, so change them together.
 
-import { HELD_RETRY_US } from "../../algorithms/state/holds.ts";
 import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { withLimits } from "../../decisions/create-decision.ts";
-import { type Decision, denialTtlUs } from "../../decisions/decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import { buildUsage } from "../../decisions/usage.ts";
 import { MEMORY_FULL, TidegateError } from "../../errors.ts";
-import type {
-  Command,
-  Outcome,
-  Part,
-  RecordOptions,
-  TakeCommand,
-  Undone,
-} from "../../ports/store.ts";
+import type { Command, Outcome, Part, TakeCommand, Undone } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
-import type { PartAnswer } from "../part-answer.ts";
-import { identifyRequest, limitsOf, reusedId } from "../request-identity.ts";
+import { identifyRequest } from "../request-identity.ts";
 import { KeyPermits } from "./key-permits.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { KeySteps } from "./key-steps.ts";
 import { MemoryReservations } from "./memory-reservations.ts";
 import { type TakeAnswer, takeParts } from "./memory-take.ts";
-import { nameOfRecord, RecordedAnswer } from "./recorded-answers.ts";
+import type { RecordedAnswer } from "./recorded-answers.ts";
 import { type RecordBounds, Records } from "./records.ts";
 import { resetKey } from "./reset-key.ts";
+import { Retries, ttlOfAnswer } from "./retries.ts";
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
 
@@ -38,6 +30,7 @@ export class MemoryCommands {
   readonly #space: KeySpace;
   readonly #permits: KeyPermits;
   readonly #reservations: MemoryReservations;
+  readonly #retries: Retries;
   /** Counts the takes, to sweep at every few of them. */
   #takes = 0;
 
@@ -49,6 +42,7 @@ export class MemoryCommands {
     this.#space = space;
     this.#permits = new KeyPermits(space);
     this.#reservations = new MemoryReservations(this.steps, this.#permits, this.records);
+    this.#retries = new Retries(this.steps, this.#permits, this.records);
   }
 
   run(command: Command, now: number): Outcome {
@@ -101,31 +95,41 @@ export class MemoryCommands {
   }
 
   #take(command: TakeCommand, now: number): Outcome {
-    const { parts, record, permit } = command;
-
-    // A retry takes nothing. We recognise it by its record, or by the permit that it already holds.
-    const asked = record === undefined ? "" : identifyRequest("take", parts, command.whole);
-    if (record !== undefined && !record.fresh) {
-      const earlier = this.#findEarlierAnswer(parts[0]!, record.id, asked, now);
-      if (earlier !== undefined) return this.#repeat(earlier, parts, permit, now);
-    }
-    const held = command.freshPermit ? undefined : this.#permits.findFirstToEnd(parts, permit, now);
-    if (held !== undefined) return { ...this.#describeKeys(parts, { done: true }, now), held };
+    const { parts, record: requestId } = command;
+    const identity = requestId === undefined ? "" : identifyRequest("take", parts, command.whole);
+    const repeated = this.#answerRetry(command, identity, now);
+    if (repeated !== undefined) return repeated;
 
     const answers = takeParts(this.steps, command, now);
     const outcome = buildOutcome(parts, answers, now, "local");
 
-    if (record !== undefined) {
+    if (requestId !== undefined) {
       const { decision } = outcome;
-      const status = decision.allowed ? "allowed" : "denied";
-      const ttlUs = decision.allowed ? record.ttlUs : ttlOfDenial(record, decision, answers);
-      const request = { id: record.id, asked, parts, ttlUs };
-      this.records.set(new RecordedAnswer(request, status, answers, now), now);
+      const ttlUs = ttlOfAnswer(requestId.ttlUs, decision, answers);
+      const request = { id: requestId.id, asked: identity, parts, ttlUs };
+      this.#retries.record(request, decision.allowed ? "allowed" : "denied", answers, now);
     }
 
     // The sweep may free the slots that the answers point into, so it comes after their states were read.
     this.#sweep(answers, now);
     return command.chargeDenied ? this.#chargeDenied(command, answers, outcome, now) : outcome;
+  }
+
+  /**
+   * Returns the outcome for a take that has run before, and undefined for a new one. A retry has a recorded answer, or
+   * already holds its permit. If the caller has just made up an id, it marks it as fresh, and we skip that search.
+   */
+  #answerRetry(command: TakeCommand, identity: string, now: number): Outcome | undefined {
+    const { parts, record: requestId, permit: permitId } = command;
+    if (requestId !== undefined && !requestId.fresh) {
+      const earlier = this.#retries.findAnswer(parts[0]!, requestId.id, identity, now);
+      if (earlier !== undefined) return this.#retries.repeat(earlier, parts, permitId, now);
+    }
+    if (command.freshPermit) return undefined;
+
+    const permit = this.#permits.findFirstToEnd(parts, permitId, now);
+    if (permit === undefined) return undefined;
+    return { ...this.#describeKeys(parts, { done: true }, now), held: permit };
   }
 
   #sweep(answers: readonly TakeAnswer[], now: number): void {
@@ -162,89 +166,42 @@ export class MemoryCommands {
     return buildOutcome(parts, answersInDebt, now, "local");
   }
 
-  #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
+  #give(command: GiveCommand, now: number): Outcome {
+    const { part, takenAt, receipt, record: requestId } = command;
     // The outcome describes the key afterwards, like a peek at a cost of 0.
     const parts = [{ ...part, cost: 0 }];
 
-    const asked = identifyRequest("give", [part], undefined);
-    const earlier = record && this.#findEarlierAnswer(part, record.id, asked, now);
+    const identity = identifyRequest("give", [part], undefined);
+    const earlier = requestId && this.#retries.findAnswer(part, requestId.id, identity, now);
     if (earlier !== undefined) {
       const done = earlier.status !== "denied";
-      return { ...this.#repeat(earlier, parts, undefined, now), done, receipts: [] };
+      return { ...this.#retries.repeat(earlier, parts, undefined, now), done, receipts: [] };
     }
 
-    const isUndone = undoes !== undefined;
+    const isUndone = command.undoes !== undefined;
     const done = this.steps.give(part, { units: part.cost, takenAt, receipt, isUndone }, now);
     const answers = [this.steps.peek(part, 0, now)];
 
-    if (record !== undefined) {
-      const request = { id: record.id, asked, parts, ttlUs: record.ttlUs };
-      this.records.set(new RecordedAnswer(request, done ? "allowed" : "denied", answers, now), now);
+    if (requestId !== undefined) {
+      const request = { id: requestId.id, asked: identity, parts, ttlUs: requestId.ttlUs };
+      this.#retries.record(request, done ? "allowed" : "denied", answers, now);
     }
     return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
 
   /** Rolls back the record and the hold of a take, because another store or shard has denied the same call. */
-  #undoTake({ part, takenAt, receipt, record }: GiveCommand, undoes: Undone, now: number): void {
-    this.#findRecord(undoes.first, undoes.id, now)?.undo(now + undoes.deniedUs);
+  #undoTake(command: GiveCommand, undoes: Undone, now: number): void {
+    const { part, takenAt, receipt, record: requestId } = command;
+    this.#retries.find(undoes.first, undoes.id, now)?.undo(now + undoes.deniedUs);
 
     // The rollback itself may be a retry, and must not remove the hold twice.
-    const isRetry = record !== undefined && this.#findRecord(part, record.id, now) !== undefined;
+    const isRetry =
+      requestId !== undefined && this.#retries.find(part, requestId.id, now) !== undefined;
     if (isRetry || receipt?.holdAt === undefined) return;
 
     const { ttlUs } = undoes;
     const change = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
     this.steps.ledgers.changeHold(part, change, takenAt, now);
-  }
-
-  #findRecord(first: Part, id: string, now: number): RecordedAnswer | undefined {
-    return this.records.find(nameOfRecord(first, id), now);
-  }
-
-  /** @throws TidegateError if the id was used for another request than `asked`. */
-  #findEarlierAnswer(
-    first: Part,
-    id: string,
-    asked: string,
-    now: number,
-  ): RecordedAnswer | undefined {
-    const earlier = this.#findRecord(first, id, now);
-    if (earlier !== undefined && earlier.asked !== asked) throw reusedId(id);
-    return earlier;
-  }
-
-  /** Repeats a recorded answer. It becomes a denial if its take was rolled back, or if its permit has ended. */
-  #repeat(
-    earlier: RecordedAnswer,
-    parts: readonly Part[],
-    permit: string | undefined,
-    now: number,
-  ): Outcome {
-    const recorded = earlier.parts(parts[0]!.key);
-    const permitParts = parts.filter(
-      ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
-    );
-
-    // The search converts each key to its limits. Redis searches all keys, so we must not stop at the first loss.
-    const permits =
-      permit === undefined ? [] : permitParts.map((part) => this.#permits.find(part, permit, now));
-    const isRevoked = earlier.status === "undone" || permits.includes(undefined);
-    const held = isRevoked ? undefined : this.#permits.findFirstToEnd(permitParts, permit, now);
-
-    if (!isRevoked && limitsOf(recorded) === limitsOf(parts)) {
-      const answers = recorded.map(({ answer }) => answer);
-      return { ...buildOutcome(parts, answers, earlier.at, "local"), held };
-    }
-
-    // The recorded numbers no longer fit, so use the present ones. A denial stays a denial until its record ends, even
-    // if there is room by now.
-    const done = !isRevoked && earlier.status !== "denied";
-    const answers = parts.map((part): PartAnswer => {
-      const answer = this.steps.peek(part, part.cost, now);
-      return { ...answer, wait: done ? 0 : Math.max(answer.wait, earlier.expiresAt - now) };
-    });
-    const outcome = buildUntakenOutcome(parts, answers, { done, at: earlier.at, source: "local" });
-    return { ...outcome, held };
   }
 
   #readUsage(part: Part, now: number): Outcome {
@@ -272,15 +229,4 @@ export class MemoryCommands {
     const answers = parts.map((part) => this.steps.peek(part, 0, now));
     return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
-}
-
-/** A denial is recorded only until a retry may succeed. That is soon if reservations hold some of the key's units. */
-function ttlOfDenial(
-  { ttlUs }: RecordOptions,
-  { retryAfterMs }: Decision,
-  answers: readonly PartAnswer[],
-): number {
-  const untilRetryUs = Math.min(ttlUs, denialTtlUs(retryAfterMs));
-  const hasHeldUnits = answers.some(({ held }) => held > 0);
-  return hasHeldUnits ? Math.min(untilRetryUs, HELD_RETRY_US) : untilRetryUs;
 }

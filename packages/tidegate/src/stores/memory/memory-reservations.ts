@@ -84,17 +84,15 @@ export class MemoryReservations {
     }
 
     const reservations = this.#find(command, now);
-    if (reservations.length === 0) return holdsAllPermits(command.parts, withPermit);
+    if (reservations.length === 0) return isHeldByPermitsAlone(command.parts, withPermit);
 
     const open = reservations.filter(({ record }) => record.status !== "settled");
     for (const reservation of open) {
       this.#restartTtl(reservation, now);
     }
 
-    const hasLostPermit = ({ taken, part }: ReservedPart) =>
-      taken.answer.holdsPermit && part.policy.hasPermits && !withPermit.has(part);
     const areAllOpen = open.length === reservations.length;
-    return areAllOpen && !open.some(({ parts }) => parts.some(hasLostPermit));
+    return areAllOpen && open.every((reservation) => hasKeptPermits(reservation, withPermit));
   }
 
   #restartTtl(reservation: Reservation, now: number): void {
@@ -106,6 +104,8 @@ export class MemoryReservations {
     this.#changeHolds(reservation, "add", now);
     this.#records.set(record, now);
 
+    // The receipts of token buckets need the key's refunds for as long as the reservation lasts. As with a hold, Redis
+    // advances the key's counts when it stores them.
     for (const { part } of parts) {
       if (!hasTokenBucket(part.policy)) continue;
       this.#steps.advance(part, now);
@@ -163,8 +163,16 @@ function matchParts(recorded: readonly RecordedPart[], parts: readonly Part[]): 
   return matched;
 }
 
+/** Whether each part that got a permit, and whose policy still has a concurrency limit, is among `withPermit`. */
+function hasKeptPermits({ parts }: Reservation, withPermit: ReadonlySet<Part>): boolean {
+  return parts.every(({ taken, part }) => {
+    const needsPermit = taken.answer.holdsPermit && part.policy.hasPermits;
+    return !needsPermit || withPermit.has(part);
+  });
+}
+
 /** A reservation under concurrency limits alone has no record. It lasts while each part that needs a permit has one. */
-function holdsAllPermits(parts: readonly Part[], withPermit: ReadonlySet<Part>): boolean {
+function isHeldByPermitsAlone(parts: readonly Part[], withPermit: ReadonlySet<Part>): boolean {
   const lacksPermit = (part: Part) => part.cost > 0 && !part.policy.shadow && !withPermit.has(part);
   const hasOnlyConcurrencyLimits = parts.every(({ policy }) => hasOnlyPermits(policy));
   return withPermit.size > 0 && hasOnlyConcurrencyLimits && !parts.some(lacksPermit);

@@ -9,55 +9,47 @@ import { latestStart } from "../../algorithms/state/holds.ts";
 import { blockedFor } from "../../algorithms/state/metadata.ts";
 import { takeFrom } from "../../algorithms/state/receipts.ts";
 import { stateOfLimit } from "../../algorithms/state/state.ts";
-import { groupBy } from "../../platform/es2024.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
-import type { Part, TakeCommand } from "../../ports/store.ts";
+import { hasOnlyPermits } from "../../ports/parts.ts";
+import type { Part, TakeCommand, TakeWaiter } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { recordDenial } from "./certain-excess.ts";
-import { isShared, type KeyLocation, permitName, stateAt } from "./key-space.ts";
+import { isShared, permitName } from "./key-space.ts";
 import type { KeySteps } from "./key-steps.ts";
+import { type KeyLocation, stateAt } from "./policy-tables.ts";
+import { affectsSiblings, shareDenials } from "./sibling-parts.ts";
 
-/** The answer for one part. For speed, the steps of a take fill in this one object instead of copying it. */
+/** The answer for one part. For speed, the three phases of a take fill in this one object instead of copying it. */
 export interface TakeAnswer extends PartAnswer {
+  // From locateKeys()
   readonly part: Part;
   readonly location: KeyLocation;
   /** Whether this take has added the key to the store. */
   readonly isNewKey: boolean;
+
+  // From decideParts()
   wait: number;
   readonly waits: number[];
   blockedUs: number;
+
+  // From applyVerdict()
   receipt: PartAnswer["receipt"];
   holdsPermit: boolean;
   held: number;
   isBehind?: boolean;
 }
 
+type Verdict = "allowed" | "denied";
+
 /** Returns an answer for each part. Their states point into the store, and are valid until its next operation. */
 export function takeParts(steps: KeySteps, command: TakeCommand, now: number): TakeAnswer[] {
-  const { parts, waiter } = command;
+  const { parts } = command;
   const answers = locateKeys(steps, parts, now);
-
-  for (let index = 0; index < answers.length; index += 1) {
-    findWait(steps, command, answers[index]!, command.deniedUs?.[index] ?? 0);
-  }
-  const isAllowed = !answers.some(deniesTake);
-  if (answers.some(affectsOtherUnits)) shareDenials(steps, answers, now);
-
+  const verdict = decideParts(steps, command, answers, now);
   for (const answer of answers) {
-    const { part } = answer;
-    if (waiter !== undefined) {
-      if (isAllowed) steps.waiters.remove(waiter, part, now);
-      else steps.waiters.add(waiter, part, now);
-      if (answer.wait > 0) answer.isBehind = steps.waiters.isBehind(waiter, part, now);
-    }
-
-    const isTaken = isAllowed && answer.wait === 0;
-    if (isTaken) takePart(steps, command, answer, now);
-    answer.held = steps.ledgers.heldFor(part, answer.wait, now);
-    updateSlot(answer, isTaken && changesCounts(command, part));
+    applyVerdict(steps, command, answer, verdict);
   }
 
+  // Logs and permits may have grown beyond the bound on memory.
   steps.space.trim(parts[0]!.policy, answers, now);
   return answers;
 }
@@ -82,6 +74,24 @@ function locateKeys(steps: KeySteps, parts: readonly Part[], now: number): TakeA
     });
   }
   return answers;
+}
+
+/** Fills in the wait of each part, and returns the verdict on the take. It may block keys, but charges nothing. */
+function decideParts(
+  steps: KeySteps,
+  command: TakeCommand,
+  answers: readonly TakeAnswer[],
+  now: number,
+): Verdict {
+  for (let index = 0; index < answers.length; index += 1) {
+    // Gossip sets `deniedUs` if the units that a key has left belong to other nodes.
+    findWait(steps, command, answers[index]!, command.deniedUs?.[index] ?? 0);
+  }
+  const verdict = answers.some(deniesTake) ? "denied" : "allowed";
+
+  // This only spreads a denial within its own policy, so the verdict stands.
+  if (answers.some(affectsSiblings)) shareDenials(steps, answers, now);
+  return verdict;
 }
 
 /** Fills in how long a part must wait: for its limits, for a block, and in schedule() for its turn. */
@@ -117,55 +127,37 @@ function deniesTake({ part, wait }: TakeAnswer): boolean {
   return wait > 0 && !part.policy.shadow;
 }
 
-function affectsOtherUnits({ part, wait }: TakeAnswer): boolean {
-  return wait > 0 && (part.policy.shadow || part.policy.blockUs > 0);
-}
-
-/**
- * A policy may count several units for a key, such as requests and tokens, and each is a part of its own. If one of
- * them is denied, shadow mode charges none of them, and `blockFor` blocks all of them.
- */
-function shareDenials(steps: KeySteps, answers: readonly TakeAnswer[], now: number): void {
-  for (const units of groupBy(answers, ({ part }) => nameOfKey(part)).values()) {
-    const wait = Math.max(...units.map((unit) => unit.wait));
-    if (wait === 0) continue;
-
-    // A block is not renewed while it lasts. A cost above the limit starts none, since no wait would allow that cost.
-    const blockedUs = Math.max(...units.map((unit) => unit.blockedUs));
-    const mayBlock = blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
-    const newlyBlocked = mayBlock ? blockOnCertainExcess(steps, units, now) : [];
-
-    for (const unit of units) {
-      const { shadow, blockUs } = unit.part.policy;
-      if (!shadow && blockUs === 0) continue;
-      unit.blockedUs = newlyBlocked.includes(unit) ? blockUs : blockedUs;
-      unit.wait = Math.max(shadow ? wait : unit.wait, unit.blockedUs);
-    }
-  }
-}
-
-/** Blocks the units of a key if one of them has certainly exceeded a limit. Returns the units that it has blocked. */
-function blockOnCertainExcess(
+/** Charges a part if the take is allowed and the part has no wait, and completes its answer. */
+function applyVerdict(
   steps: KeySteps,
-  units: readonly TakeAnswer[],
-  now: number,
-): TakeAnswer[] {
-  // In a full store, many keys share a count. A block there would hit all of them.
-  const blockable = units.filter(
-    ({ part, location }) => part.policy.blockUs > 0 && !isShared(location),
-  );
+  command: TakeCommand,
+  answer: TakeAnswer,
+  verdict: Verdict,
+): void {
+  const { part, wait } = answer;
+  const { now } = answer.state;
+  if (command.waiter !== undefined) updateWaiter(steps, command.waiter, answer, verdict);
 
-  let isCertain = false;
-  for (const unit of blockable) {
-    const hasExceeded = recordDenial(steps, unit);
-    isCertain ||= hasExceeded;
-  }
-  if (!isCertain) return [];
+  const isTaken = verdict === "allowed" && wait === 0;
+  if (isTaken) takePart(steps, command, answer, now);
+  answer.held = steps.ledgers.heldFor(part, wait, now);
+  updateSlot(answer, isTaken && changesCounts(command, part));
+}
 
-  for (const { part, location } of blockable) {
-    location.table.block(location.slot, part.policy.blockUs, now);
+/** A waiter is a job in schedule(). If it is denied, it keeps its turn against the waiters of other limiters. */
+function updateWaiter(
+  { waiters }: KeySteps,
+  waiter: TakeWaiter,
+  answer: TakeAnswer,
+  verdict: Verdict,
+): void {
+  const { part, state } = answer;
+  if (verdict === "allowed") {
+    waiters.remove(waiter, part, state.now);
+  } else {
+    waiters.add(waiter, part, state.now);
   }
-  return blockable;
+  if (answer.wait > 0) answer.isBehind = waiters.isBehind(waiter, part, state.now);
 }
 
 /** Charges the cost of a part, and fills in its receipt, with which the units can be given back. */

@@ -9,6 +9,10 @@ import { LATE_MS, MAX_KEEP_MS } from "../../policy/hints.ts";
 import type { Part, TakeWaiter } from "../../ports/store.ts";
 import { type RecordBounds, Records, recordName, type StoredRecord } from "./records.ts";
 
+/** A record outlasts its waiter's next try by this much, in case that try is delayed. */
+const LATE_US = 1_000 * LATE_MS;
+/** The largest `keepUs` that a limiter asks for. */
+const MAX_KEEP_US = 1_000 * MAX_KEEP_MS;
 /** The range of the wait of a request that yields, in microseconds. */
 const MIN_YIELD_US = 5_000;
 const MAX_YIELD_US = 100_000;
@@ -24,7 +28,7 @@ export interface WaiterData {
   readonly since: number;
   /** Only waiters that are younger by more than this yield to it. */
   readonly headStartUs: number;
-  /** LATE_MS after the waiter's next try, in case that try is delayed. */
+  /** LATE_US after the waiter's next try. */
   expiresAt: number;
 }
 
@@ -45,8 +49,8 @@ export class OldestWaiters {
     const isClearlyOlder = oldest.since + oldest.headStartUs < now - waitedUs;
     if (!isClearlyOlder) return 0;
 
-    const untilItsNextTryUs = oldest.expiresAt - 1_000 * LATE_MS - now;
-    return Math.min(Math.max(untilItsNextTryUs, MIN_YIELD_US), MAX_YIELD_US);
+    const itsNextTryAt = oldest.expiresAt - LATE_US;
+    return Math.min(Math.max(itsNextTryAt - now, MIN_YIELD_US), MAX_YIELD_US);
   }
 
   /** Whether another limiter has a waiter for the part that is at least as old. */
@@ -65,7 +69,7 @@ export class OldestWaiters {
       id: ownCopy(waiter.id),
       since: now - waiter.waitedUs,
       headStartUs: waiter.headStartUs,
-      expiresAt: now + part.keepUs + 1_000 * LATE_MS,
+      expiresAt: now + part.keepUs + LATE_US,
     };
     const bytes = WAITER_BYTES + 2 * (saved.name.length + saved.id.length);
     this.records.set({ ...saved, bytes, before: undefined, after: undefined }, now);
@@ -87,7 +91,7 @@ export class OldestWaiters {
 
     // After a step back of the clock, a record may seem to last longer than any waiter could ask for. Ignore it then.
     const oldest = this.records.find(nameOfWaiter(part), now);
-    const latestExpiry = now + 1_000 * (MAX_KEEP_MS + LATE_MS);
+    const latestExpiry = now + MAX_KEEP_US + LATE_US;
     return oldest !== undefined && oldest.expiresAt <= latestExpiry ? oldest : undefined;
   }
 }

@@ -20,7 +20,7 @@ interface RequestIdentity {
   readonly parts: readonly Pick<Part, "policy" | "key">[];
 }
 
-interface RequestToRecord extends RequestIdentity {
+export interface RequestToRecord extends RequestIdentity {
   readonly id: string;
   readonly parts: readonly Part[];
   readonly ttlUs: number;
@@ -55,7 +55,10 @@ export class RecordedAnswer {
   before: RecordedAnswer | undefined;
   after: RecordedAnswer | undefined;
   #status: RecordStatus;
-  /** The usual request is a take of one part. Its key is in the name and its cost in the numbers: a policy suffices. */
+  /**
+   * The usual request is a take of one part, and we keep only its policy, which saves memory. The rest of its identity
+   * is here anyway: the key in the name, and the cost in the numbers. Any other request has a whole RequestIdentity.
+   */
   readonly #request: Policy | RequestIdentity;
   readonly #numbers: number[];
 
@@ -79,6 +82,7 @@ export class RecordedAnswer {
     // An array that has grown keeps spare capacity. Its copy has none.
     this.#numbers = numbers.slice();
 
+    // identifyRequest() describes a take of one part by its bare cost, such as "5".
     const isTakeOfOnePart = asked === `${first.cost}`;
     this.#request = isTakeOfOnePart ? first.policy : copyIdentity(request);
   }
@@ -105,14 +109,15 @@ export class RecordedAnswer {
   }
 
   get asked(): string {
-    return "asked" in this.#request ? this.#request.asked : `${this.#numbers[FIRST_PART]}`;
+    const request = this.#request;
+    return isBarePolicy(request) ? `${this.#numbers[FIRST_PART]}` : request.asked;
   }
 
   /** The size in memory. A character takes up to 2 bytes, and a number 8. */
   get bytes(): number {
     const request = this.#request;
     let bytes = RECORD_BYTES + 2 * this.name.length + 8 * this.#numbers.length;
-    if (!("asked" in request)) return bytes + bytesOfChoice(request);
+    if (isBarePolicy(request)) return bytes + bytesOfChoice(request);
 
     for (const { policy, key } of request.parts) {
       bytes += PART_BYTES + 2 * key.length + bytesOfChoice(policy);
@@ -126,7 +131,7 @@ export class RecordedAnswer {
    */
   parts(firstKey: string): RecordedPart[] {
     const request = this.#request;
-    const parts = "asked" in request ? request.parts : [{ policy: request, key: firstKey }];
+    const parts = isBarePolicy(request) ? [{ policy: request, key: firstKey }] : request.parts;
 
     const reader = { numbers: this.#numbers, position: FIRST_PART };
     return parts.map(({ policy, key }) => {
@@ -148,6 +153,10 @@ export class RecordedAnswer {
   restartTtl(now: number): void {
     this.expiresAt = now + this.ttlUs;
   }
+}
+
+function isBarePolicy(request: Policy | RequestIdentity): request is Policy {
+  return !("asked" in request);
 }
 
 /** Copies the strings, because one that is a slice of a request's body would keep the whole body in memory. */

@@ -1,7 +1,7 @@
 // The reset of a key in memory: it clears one limit, or all of them. Lua twin: redis/lua/reset-key.lua.
 //
 // A calendar window with `keepPrevious` also has the total of its previous period, such as last month's usage. That
-// total survives a reset, unless the command asks to clear it too.
+// total survives a reset, unless the command has `previous: true`.
 
 import {
   clearCalendarWindow,
@@ -13,8 +13,8 @@ import { mapLimits, type State, stateOfLimit } from "../../algorithms/state/stat
 import type { Policy } from "../../policy/policy.ts";
 import { MAX_RECORD_MS } from "../../policy/policy-settings.ts";
 import type { ResetCommand } from "../../ports/store.ts";
-import { stateAt } from "./key-space.ts";
 import { advanceState, type KeySteps } from "./key-steps.ts";
+import { stateAt } from "./policy-tables.ts";
 
 export function resetKey(steps: KeySteps, command: ResetCommand, now: number): void {
   if (command.only === undefined) {
@@ -37,10 +37,11 @@ function resetOneLimit(steps: KeySteps, command: ResetCommand, index: number, no
   location.table.recountBytes(location.slot);
 }
 
-function resetAllLimits(steps: KeySteps, { part, previous }: ResetCommand, now: number): void {
+function resetAllLimits(steps: KeySteps, command: ResetCommand, now: number): void {
+  const { part, previous: clearsPreviousTotals } = command;
   const { policy, key } = part;
   const location = steps.space.findAndConvert(policy, key, now);
-  const keepsTotals = location !== undefined && !previous;
+  const keepsTotals = location !== undefined && !clearsPreviousTotals;
   const totals = keepsTotals
     ? reduceToPreviousTotals(policy, steps.space.read(policy, key, now))
     : undefined;
@@ -61,11 +62,13 @@ function reduceToPreviousTotals(policy: Policy, copy: State): State | undefined 
   const inactive = [];
   for (const count of metadata.inactive) {
     const cleared = { ...count, numbers: count.numbers.slice(), entries: undefined };
-    const hasTotal = clearCurrentPeriod(cleared.limit, stateOfCount(cleared, copy.now));
-    if (hasTotal) inactive.push(cleared);
+    const state = stateOfCount(cleared, copy.now);
+    clearCurrentPeriod(cleared.limit, state);
+    if (hasPreviousTotal(cleared.limit, state)) inactive.push(cleared);
   }
 
-  const hasTotalByLimit = mapLimits(policy.limits, copy, clearCurrentPeriod);
+  mapLimits(policy.limits, copy, clearCurrentPeriod);
+  const hasTotalByLimit = mapLimits(policy.limits, copy, hasPreviousTotal);
   if (!hasTotalByLimit.includes(true) && inactive.length === 0) return undefined;
 
   // The key keeps its choice of limits, because `usage` needs that to read the totals.
@@ -77,14 +80,14 @@ function reduceToPreviousTotals(policy: Policy, copy: State): State | undefined 
   };
 }
 
-/** Clears a limit except for its previous total. Returns whether it has such a total. */
-function clearCurrentPeriod(limit: CompiledLimit, state: State): boolean {
-  if (limit.keepsPrevious) {
-    clearCalendarWindow(state);
-    if (keptForPrevious(limit, state) > 0) return true;
-  }
-  clearEverything(limit, state);
-  return false;
+/** Clears a limit, except for its previous total if it has one. */
+function clearCurrentPeriod(limit: CompiledLimit, state: State): void {
+  if (limit.keepsPrevious) clearCalendarWindow(state);
+  if (!hasPreviousTotal(limit, state)) clearEverything(limit, state);
+}
+
+function hasPreviousTotal(limit: CompiledLimit, state: State): boolean {
+  return limit.keepsPrevious ? keptForPrevious(limit, state) > 0 : false;
 }
 
 function clearEverything(limit: CompiledLimit, state: State): void {

@@ -62,7 +62,7 @@ type EncodedRow =
       headStartUs: number,
       expiresAt: number,
     ]
-  | [tag: typeof TAG.store, hashSeed: number | null, noRefundsUs: number];
+  | [tag: typeof TAG.store, hashSeed: number | null, initialRefundsUs: number];
 
 type EncodedState = [
   limits: LimitsIndex,
@@ -169,7 +169,7 @@ function encodeRow(row: SavedRow, indexOf: IndexOfLimits): EncodedRow {
       return [TAG.waiter, name, id, since, headStartUs, expiresAt];
     }
     case "store":
-      return [TAG.store, row.hashSeed ?? null, row.noRefundsUs];
+      return [TAG.store, row.hashSeed ?? null, row.initialRefundsUs];
   }
 }
 
@@ -207,8 +207,8 @@ function decodeRow(row: EncodedRow, limitsAt: LimitsAt): SavedRow {
       return { kind: "waiter", waiter: { name, id, since, headStartUs, expiresAt } };
     }
     case TAG.store: {
-      const [, hashSeed, noRefundsUs] = row;
-      return { kind: "store", hashSeed: hashSeed ?? undefined, noRefundsUs };
+      const [, hashSeed, initialRefundsUs] = row;
+      return { kind: "store", hashSeed: hashSeed ?? undefined, initialRefundsUs };
     }
     default:
       throw new Error(`a row of the kind "${row[0]}" needs a newer version of Tidegate`);

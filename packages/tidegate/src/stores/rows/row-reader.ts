@@ -11,7 +11,7 @@ import { briefState, type KeyEntries, type State } from "../../algorithms/state/
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type CountName, copyNumbers, type KeyTable, NO_SLOT } from "../memory/key-table.ts";
+import { type CountName, type KeyTable, NO_SLOT } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { RecordedAnswer, type RecordedPart } from "../memory/recorded-answers.ts";
 import { splitRecordName } from "../memory/records.ts";
@@ -93,7 +93,7 @@ export class RowReader {
         break;
       case "store":
         this.#memory.keys.restoreHashSeed(row.hashSeed);
-        ledgers.restoreNoRefundsUs(row.noRefundsUs);
+        ledgers.restoreInitialRefundsUs(row.initialRefundsUs);
         break;
     }
   }
@@ -128,7 +128,7 @@ export class RowReader {
       // Half of a file may be updates of known keys. Overwriting one is three times as fast as replacing it, but is
       // safe only if all keys of the table have the same limits and no metadata.
       if (slot !== undefined && !table.isMixed) {
-        copyNumbers(state, table.stateOf(slot, now), policy.width);
+        table.writeNumbers(slot, state);
         slotHints[writerSlot] = slot;
         continue;
       }

@@ -7,10 +7,10 @@ import type { Permits } from "../../algorithms/state/permits.ts";
 import { type KeyEntries, type State, widthOf } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type LedgerData, nameOfLedger } from "../memory/key-ledgers.ts";
-import type { KeyLocation } from "../memory/key-space.ts";
 import { ANY_TIME, type CountName, type KeyTable } from "../memory/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import type { WaiterData } from "../memory/oldest-waiters.ts";
+import type { KeyLocation } from "../memory/policy-tables.ts";
 import { nameOfRecord, type RecordedAnswer } from "../memory/recorded-answers.ts";
 import { splitRecordName } from "../memory/records.ts";
 import { writePart } from "../part-answer.ts";
@@ -194,8 +194,8 @@ export class RowWriter {
   /** Adds the numbers that belong to the whole store. */
   addStoreRow(): void {
     const { hashSeed } = this.#memory.keys;
-    const { noRefundsUs } = this.#memory.commands.steps.ledgers;
-    this.#add({ kind: "store", hashSeed, noRefundsUs });
+    const { initialRefundsUs } = this.#memory.commands.steps.ledgers;
+    this.#add({ kind: "store", hashSeed, initialRefundsUs });
   }
 
   #add(row: SavedRow, weight: number = WEIGHT.row): void {

@@ -131,5 +131,5 @@ export interface StoreRow {
   /** See KeySpace. Undefined unless the store was full. */
   readonly hashSeed: number | undefined;
   /** See KeyLedgers. 0 unless the wall clock was changed. */
-  readonly noRefundsUs: number;
+  readonly initialRefundsUs: number;
 }

@@ -1,0 +1,119 @@
+// Makes commands with a request id idempotent in memory. The first call records its answer under the id. A retry gets
+// that answer again, and is not charged. Lua twin: redis/lua/records.lua.
+//
+// An allowed take can be revoked later: it is rolled back because another store has denied the same call, or its permit
+// of a concurrency limit ends. Its retries are then denied.
+
+import { HELD_RETRY_US } from "../../algorithms/state/holds.ts";
+import { type Decision, denialTtlUs } from "../../decisions/decision.ts";
+import type { Outcome, Part } from "../../ports/store.ts";
+import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
+import type { PartAnswer } from "../part-answer.ts";
+import { limitsOf, reusedId } from "../request-identity.ts";
+import type { KeyPermits } from "./key-permits.ts";
+import type { KeySteps } from "./key-steps.ts";
+import { nameOfRecord, RecordedAnswer, type RequestToRecord } from "./recorded-answers.ts";
+import type { Records } from "./records.ts";
+
+export class Retries {
+  readonly #steps: KeySteps;
+  readonly #permits: KeyPermits;
+  readonly #records: Records<RecordedAnswer>;
+
+  constructor(steps: KeySteps, permits: KeyPermits, records: Records<RecordedAnswer>) {
+    this.#steps = steps;
+    this.#permits = permits;
+    this.#records = records;
+  }
+
+  record(
+    request: RequestToRecord,
+    status: "allowed" | "denied",
+    answers: readonly PartAnswer[],
+    now: number,
+  ): void {
+    this.#records.set(new RecordedAnswer(request, status, answers, now), now);
+  }
+
+  /** @param first the first part of the request. An id is valid only for its policy and key. */
+  find(first: Part, id: string, now: number): RecordedAnswer | undefined {
+    return this.#records.find(nameOfRecord(first, id), now);
+  }
+
+  /**
+   * Like find(), for a request that may be a retry.
+   * @param identity from identifyRequest().
+   * @throws TidegateError if the id was used for a different request.
+   */
+  findAnswer(first: Part, id: string, identity: string, now: number): RecordedAnswer | undefined {
+    const earlier = this.find(first, id, now);
+    if (earlier !== undefined && earlier.asked !== identity) throw reusedId(id);
+    return earlier;
+  }
+
+  /** Returns the outcome of a retry. It has the recorded numbers, unless the take was revoked or has new limits. */
+  repeat(
+    earlier: RecordedAnswer,
+    parts: readonly Part[],
+    permitId: string | undefined,
+    now: number,
+  ): Outcome {
+    const recorded = earlier.parts(parts[0]!.key);
+    const permitParts = parts.filter(
+      ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
+    );
+
+    // The search converts each key to its limits. Redis searches all keys, so we must not stop at the first loss.
+    const permits =
+      permitId === undefined
+        ? []
+        : permitParts.map((part) => this.#permits.find(part, permitId, now));
+    const isRevoked = earlier.status === "undone" || permits.includes(undefined);
+    if (isRevoked) {
+      return { ...this.#describeAnew(earlier, parts, { isAllowed: false }, now), held: undefined };
+    }
+
+    const permit = this.#permits.findFirstToEnd(permitParts, permitId, now);
+    if (limitsOf(recorded) !== limitsOf(parts)) {
+      const isAllowed = earlier.status !== "denied";
+      return { ...this.#describeAnew(earlier, parts, { isAllowed }, now), held: permit };
+    }
+
+    const answers = recorded.map(({ answer }) => answer);
+    return { ...buildOutcome(parts, answers, earlier.at, "local"), held: permit };
+  }
+
+  /** Answers with the present numbers of the keys. A denial lasts until its record ends, even if there is room now. */
+  #describeAnew(
+    earlier: RecordedAnswer,
+    parts: readonly Part[],
+    { isAllowed }: { isAllowed: boolean },
+    now: number,
+  ): Outcome {
+    const answers = parts.map((part): PartAnswer => {
+      const answer = this.#steps.peek(part, part.cost, now);
+      return { ...answer, wait: isAllowed ? 0 : Math.max(answer.wait, earlier.expiresAt - now) };
+    });
+    return buildUntakenOutcome(parts, answers, {
+      done: isAllowed,
+      at: earlier.at,
+      source: "local",
+    });
+  }
+}
+
+/**
+ * Returns how long to record the answer to a take. A denial is recorded only until a retry may succeed. That is soon if
+ * open reservations hold some of the key's units, because these may come back at any time.
+ */
+export function ttlOfAnswer(
+  maxTtlUs: number,
+  decision: Decision,
+  answers: readonly PartAnswer[],
+): number {
+  if (decision.allowed) return maxTtlUs;
+
+  const untilRetryUs = Math.min(maxTtlUs, denialTtlUs(decision.retryAfterMs));
+  const hasHeldUnits = answers.some(({ held }) => held > 0);
+  return hasHeldUnits ? Math.min(untilRetryUs, HELD_RETRY_US) : untilRetryUs;
+}
