@@ -52,6 +52,7 @@ export function postgresStore(options: PostgresStoreOptions): Store {
     messages: MESSAGES,
     cacheDenials: options.cacheDenials,
   });
+  // The handle describes its options, so that two stores can be compared. It needs those of `config` as a flat list.
   return wrapStore(store, { ...options.config, ...options });
 }
 
@@ -97,16 +98,21 @@ function buildPoolConfig(options: PostgresStoreOptions): object {
 
 /** Other libraries take the application's pool, so users may try to pass one: as an option, or in place of all. */
 function rejectClients(options: PostgresStoreOptions): void {
-  for (const [name, value] of Object.entries({ options, ...options })) {
-    const isClient = typeof Object(value).query === "function";
-    if (!isClient) continue;
-
-    throw invalid({
-      path: [name],
-      wrong: "cannot be a pool or a client: the store opens its own connection",
-      remedy: "pass a url; in tests with PGlite, leave out the store to count in memory",
-    });
+  rejectClient("options", options);
+  for (const [name, value] of Object.entries(options ?? {})) {
+    rejectClient(name, value);
   }
+}
+
+function rejectClient(name: string, value: unknown): void {
+  const isClient = typeof Object(value).query === "function";
+  if (!isClient) return;
+
+  throw invalid({
+    path: [name],
+    wrong: "cannot be a pool or a client: the store opens its own connection",
+    remedy: "pass a url; in tests with PGlite, leave out the store to count in memory",
+  });
 }
 
 function validateUrl(url: unknown): string {
@@ -131,7 +137,7 @@ function validateUrl(url: unknown): string {
 /** Rejects a URL whose user, password or parameters have a variable that no program has expanded. */
 function rejectPlaceholderInUrl(field: FieldName, url: string): void {
   const [, user = "", password = ""] = /\/\/([^:]*):?(.*)@/.exec(url) ?? [];
-  const query = url.split("?")[1];
+  const [, query = ""] = url.split("?");
 
   // This parser decodes all of them. Unlike decodeURIComponent, it accepts a stray "%", as pg does.
   const parameters = new URLSearchParams(`user=${user}&password=${password}&${query}`);

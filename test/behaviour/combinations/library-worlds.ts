@@ -104,8 +104,8 @@ export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
         close: () => database.close?.(),
         transact(transaction) {
           const { work } = transaction;
-          transaction.work = (texts, _now, skipped) => {
-            const done = work(texts, clock.now(), skipped);
+          transaction.work = (read) => {
+            const done = work({ ...read, now: clock.now(), holders: new Map() });
             // Pings, announcements and marks are no counts.
             writes += done.changes.filter(({ name }) => /^[kcrw]:/.test(name)).length;
             // PostgreSQL would delete rows by its own clock.

@@ -44,9 +44,9 @@ function onClock(database: () => RowDatabase, clock: Clock) {
     timeoutMs: 1_000,
     transact(transaction) {
       const { work } = transaction;
-      transaction.work = (texts, _now, skipped) => {
-        const live = new Map([...texts].filter(([name]) => isLive(name)));
-        const { changes } = work(live, clock.now(), skipped);
+      transaction.work = ({ stored, skipped }) => {
+        const live = new Map([...stored].filter(([name]) => isLive(name)));
+        const { changes } = work({ stored: live, now: clock.now(), skipped, holders: new Map() });
         for (const { name, expires } of changes) expiries.set(name, expires);
         return { changes, sweep: 0 };
       };

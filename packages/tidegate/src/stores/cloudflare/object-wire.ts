@@ -91,11 +91,15 @@ function encodeError(error: Error): Tagged {
   return ["error", messageOf(error), problem === undefined ? { code } : { code, problem }];
 }
 
+/** Only the limiter reads `maxQueueMs`. */
+type SentField = Exclude<keyof Part, "maxQueueMs">;
+
 /** The limiter adds its store and a decision to the parts of a call (see CallPart). These stay in the Worker. */
 function withoutLocalFields(value: object): object {
   if (!("store" in value)) return value;
   const { policy, key, cost, used, keepUs } = value as unknown as Part;
-  return { policy, key, cost, used, keepUs };
+  // If Part gets another field, this no longer compiles.
+  return { policy, key, cost, used, keepUs } satisfies Record<SentField, unknown>;
 }
 
 /** @param seen the lists and objects so far. Each is added before its content is decoded, as in encode(). */

@@ -1,10 +1,11 @@
 // Marks the slots of one KeyTable that plain checks have changed since the last save, with a bit for each slot. With a
-// million keys in use, a set of their names made a call over gRPC a fifth slower.
+// million keys in use, a set of their names made each call to the service a fifth slower.
 
 import type { KeyTable } from "../memory/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/slot-flags.ts";
 
-const SLOTS_PER_WORD = 32;
+const WORD_SHIFT = 5;
+const SLOTS_PER_WORD = 1 << WORD_SHIFT;
 
 export class ChangedSlots {
   readonly policy: string;
@@ -20,8 +21,7 @@ export class ChangedSlots {
   }
 
   add(slot: number): void {
-    // Every check comes here, so a shift divides by SLOTS_PER_WORD.
-    const index = slot >> 5;
+    const index = slot >> WORD_SHIFT;
     if (index >= this.#words.length) {
       const grown = new Int32Array(2 * index);
       grown.set(this.#words);

@@ -9,6 +9,8 @@
 //   id             empty if it follows from the rule. OWN_RULE comes first if a request brought the limit
 //   "soft"         or empty
 //   further words  as the algorithm needs them
+//
+// So "token-bucket tb,100000,1,100 100 burst" is a bucket of 100 units that the user has named "burst".
 
 import { type AlgorithmName, definitionOf } from "../../algorithms/algorithms.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
@@ -58,12 +60,20 @@ function readLimit(text: string): CompiledLimit {
     throw new Error(`the algorithm "${algorithm}" needs a newer version of Tidegate`);
   }
 
-  // An id is the name that the user gave the limit, or else a generated one with a slash, such as "/1m".
-  const explicitId = markedId.replace(OWN_RULE, "");
-  const name = explicitId === "" || explicitId.includes("/") ? undefined : explicitId;
-
+  const { explicitId, name, isOwnRule } = parseId(markedId);
   const common = { limit: Number(max), name, unit: undefined, soft: softness === "soft" };
   const decoded = definition.decode(common, rule, furtherWords) as CompiledLimit;
   const limit = { ...decoded, id: explicitId || impliedIdOf(decoded) };
-  return Object.freeze(markedId.startsWith(OWN_RULE) ? { ...limit, isOwnRule: true } : limit);
+  return Object.freeze(isOwnRule ? { ...limit, isOwnRule } : limit);
+}
+
+/** An id is the name that the user gave the limit, or else a generated one with a slash, such as "/1m". */
+function parseId(word: string) {
+  const explicitId = word.replace(OWN_RULE, "");
+  const isName = explicitId !== "" && !explicitId.includes("/");
+  return {
+    explicitId,
+    name: isName ? explicitId : undefined,
+    isOwnRule: word.startsWith(OWN_RULE),
+  };
 }

@@ -30,10 +30,12 @@ export class RestoreRoom {
       return true;
     }
 
+    // The store's own eviction is cheap, and usually suffices.
     this.#keys.trim(policy, [], now);
     while (this.#keys.freeBytes + this.#sharedBytes <= 0) {
       this.#candidates ??= this.#listCandidates();
       const candidate = this.#candidates.pop();
+      // We have tried every key. The store has the last word: it sweeps expired keys, or reports that it is full.
       if (candidate === undefined) return this.#keys.makeRoom(policy, now);
       evictUnlessLimited(candidate, now);
     }

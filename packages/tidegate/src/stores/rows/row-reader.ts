@@ -3,11 +3,7 @@
 // The limits may have changed since a row was written. Its state is restored under the old limits, and the store
 // converts it at the key's next request, as after any change of limits.
 
-import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
-import { EntryLog } from "../../algorithms/state/entry-log.ts";
-import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
-import { Permits } from "../../algorithms/state/permits.ts";
-import { briefState, type KeyEntries, type State } from "../../algorithms/state/state.ts";
+import type { State } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -26,12 +22,10 @@ import type {
   Limits,
   PlainKeysRow,
   RecordRow,
-  SavedEntries,
-  SavedMetadata,
   SavedPart,
   SavedRow,
-  SavedState,
 } from "./saved-row.ts";
+import { restoreState } from "./saved-state.ts";
 
 const NEW_KEY = { isNew: true };
 
@@ -42,7 +36,10 @@ export class RowReader {
   readonly #limitsByText: Map<string, Limits>;
   /** Lets all records under one policy share one object. */
   readonly #policiesByIdentity = new Map<string, Policy>();
-  /** Maps the writer's slots to ours. Without these hints, key lookups take half of the recovery from a crash. */
+  /**
+   * For each slot of the saving store: the slot that we gave to the last key from there. A busy key is in the file many
+   * times, and this finds it without a search. The searches would take half of the recovery from a crash.
+   */
   readonly #slotHints = new Map<KeyTable, Int32Array>();
   /** A long log or list of permits is saved in pieces, on the pages before its key. They wait here for that key. */
   #pieces: EntryList[] = [];
@@ -107,7 +104,7 @@ export class RowReader {
     const hasRoom = this.#room.makeRoom(policy, key, now, { isNew: !wasPresent });
     if (!hasRoom && !wasPresent) return;
 
-    const keyState = this.#buildState(state, policy.width, now);
+    const keyState = restoreState(state, this.#pieces, now);
     this.#memory.keys.tableOf(policy).insert(key, policy.limits, keyState);
   }
 
@@ -121,24 +118,26 @@ export class RowReader {
     let writerSlot = 0;
     for (let index = 0; index < keys.length; index += 1) {
       const key = keys[index]!;
+      // The row has each slot as its distance from the one before.
       writerSlot += slotSteps[index]!;
-      const slot = table.findAt(key, slotHints[writerSlot] ?? NO_SLOT);
+      const knownSlot = table.findAt(key, slotHints[writerSlot] ?? NO_SLOT);
       const state = { numbers, at: index * policy.width, now, entries: undefined, index: 0 };
 
-      // Half of a file may be updates of known keys. Overwriting one is three times as fast as replacing it, but is
-      // safe only if all keys of the table have the same limits and no metadata.
-      if (slot !== undefined && !table.isMixed) {
-        table.writeNumbers(slot, state);
-        slotHints[writerSlot] = slot;
-        continue;
-      }
-
-      // A policy has one table for each size of state, so after a change of limits the key may be in another.
-      const mayBePresent = slot !== undefined || this.#memory.keys.hasWidths;
-      const wasPresent = mayBePresent ? this.#removeKey(policy, key) : false;
-      const hasRoom = wasPresent ? true : this.#room.makeRoom(policy, key, now, NEW_KEY);
-      if (hasRoom) slotHints[writerSlot] = table.insert(key, policy.limits, state);
+      const slot =
+        knownSlot === undefined
+          ? this.#addPlainKey(policy, key, state)
+          : replacePlainKey(table, knownSlot, policy, state);
+      if (slot !== undefined) slotHints[writerSlot] = slot;
     }
+  }
+
+  /** Adds a key that its table does not have. Returns its slot, or undefined if there is no room. */
+  #addPlainKey(policy: Policy, key: CountName, state: State): number | undefined {
+    const { keys } = this.#memory;
+    // After a change of limits, the key may be in the policy's table for another size of state. It then keeps its room.
+    const wasElsewhere = keys.hasWidths ? this.#removeKey(policy, key) : false;
+    const hasRoom = wasElsewhere ? true : this.#room.makeRoom(policy, key, state.now, NEW_KEY);
+    return hasRoom ? keys.tableOf(policy).insert(key, policy.limits, state) : undefined;
   }
 
   /** Returns whether the store had the key. */
@@ -158,31 +157,6 @@ export class RowReader {
     grown.set(hints);
     this.#slotHints.set(table, grown);
     return grown;
-  }
-
-  #buildState(saved: SavedState, width: number, now: number): State {
-    const state = briefState(width, now, this.#buildEntries(saved.limits, saved.entries));
-    state.numbers.set(saved.numbers, state.at);
-    if (saved.metadata === undefined) return state;
-    return { ...state, metadata: this.#buildMetadata(saved.metadata) };
-  }
-
-  #buildMetadata(saved: SavedMetadata): KeyMetadata {
-    const inactive = saved.inactive.map(({ id, limit, numbers, entries }) => ({
-      id,
-      limit,
-      numbers: Float64Array.from(numbers),
-      entries: this.#buildEntries([limit], entries),
-    }));
-    return { ...saved, inactive };
-  }
-
-  #buildEntries(limits: Limits, savedByLimit: SavedEntries | undefined): KeyEntries | undefined {
-    return savedByLimit?.map((saved, index) => {
-      if (saved === undefined) return undefined;
-      const lists = saved.kind === "pieces" ? this.#pieces.slice(saved.from, saved.to) : [saved];
-      return joinEntries(limits[index]!, lists);
-    });
   }
 
   #restoreLedger({ name, ledger }: LedgerRow): void {
@@ -218,22 +192,16 @@ export class RowReader {
   }
 }
 
-/** Builds the log or the permits of a limit, from one saved list or from its pieces. */
-function joinEntries(limit: CompiledLimit, lists: readonly EntryList[]): KeyEntries[number] {
-  const entries = createEntries(limit);
-
-  if (entries instanceof EntryLog) {
-    // The layout is [movedUs, time, units, time, units, ...].
-    const numbers = lists.flatMap((list) => (list.kind === "log" ? list.numbers : []));
-    entries.movedUs = numbers[0]!;
-    for (let index = 1; index < numbers.length; index += 2) {
-      entries.push(numbers[index]!, numbers[index + 1]!);
-    }
-  } else if (entries instanceof Permits) {
-    const permits = lists.flatMap((list) => (list.kind === "permits" ? list.permits : []));
-    for (const { id, units, expiresAt } of permits) {
-      entries.add(id, units, expiresAt);
-    }
+/** Replaces the state of the key in a slot, and returns its slot afterwards. */
+function replacePlainKey(table: KeyTable, slot: number, { limits }: Policy, state: State): number {
+  // Half of a file may be updates of known keys, and overwriting the numbers is three times as fast as a new insert.
+  if (!table.isMixed) {
+    table.writeNumbers(slot, state);
+    return slot;
   }
-  return entries;
+
+  // In a mixed table, the old state may have other limits or metadata, which must go too.
+  const key = table.keys[slot]!;
+  table.remove(slot);
+  return table.insert(key, limits, state);
 }

@@ -1,10 +1,8 @@
 // Saves data of a memory store as pages of rows; saved-row.ts describes them. Add rows until `isFull`, and then take
-// the pages. A page takes less than a millisecond, so that a large store can be saved between requests.
+// the page. A page takes less than a millisecond, so that a large store can be saved between requests.
 
-import { EntryLog } from "../../algorithms/state/entry-log.ts";
-import { type KeyMetadata, metadataOf } from "../../algorithms/state/metadata.ts";
-import type { Permits } from "../../algorithms/state/permits.ts";
-import { type KeyEntries, type State, widthOf } from "../../algorithms/state/state.ts";
+import { metadataOf } from "../../algorithms/state/metadata.ts";
+import { type State, widthOf } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type LedgerData, nameOfLedger } from "../memory/key-ledgers.ts";
 import { ANY_TIME, type CountName, type KeyTable } from "../memory/key-table.ts";
@@ -15,17 +13,10 @@ import { nameOfRecord, type RecordedAnswer } from "../memory/recorded-answers.ts
 import { splitRecordName } from "../memory/records.ts";
 import { writePart } from "../part-answer.ts";
 import type { RecordLocation } from "./command-records.ts";
+import type { PiecePages } from "./piece-pages.ts";
 import { encodePage } from "./row-format.ts";
-import type {
-  EntryList,
-  Limits,
-  PieceRange,
-  SavedEntries,
-  SavedMetadata,
-  SavedPart,
-  SavedPermit,
-  SavedRow,
-} from "./saved-row.ts";
+import type { Limits, SavedPart, SavedRow } from "./saved-row.ts";
+import { appendNumbers, countEntries, saveState } from "./saved-state.ts";
 
 /** The relative work of writing each kind of data. */
 const WEIGHT = {
@@ -39,14 +30,12 @@ const WEIGHT = {
   recordPart: 12,
 } as const;
 
-/** A log or a list of permits with more entries is split into pieces of this size, each on a page of its own. */
-const PIECE_ENTRIES = 1_000;
-
 /** Keys with the same limits and nothing but numbers, while they are collected for one row. */
 interface PlainKeys {
   readonly width: number;
   readonly keys: CountName[];
   readonly numbers: number[];
+  /** Each slot as its distance from the one before, which is shorter to write: 500, 501, 504 is 500, 1, 3. */
   readonly slotSteps: number[];
   lastSlot: number;
 }
@@ -54,44 +43,24 @@ interface PlainKeys {
 /** Rows refer to the store's data until their page is taken, so do not use the store in between. */
 export class RowWriter {
   readonly #memory: InMemory;
-  readonly #splitsLongLists: boolean;
+  readonly #pieces: PiecePages | undefined;
   #rows: SavedRow[] = [];
   #weight = 0;
-  /** Each function creates one piece from a copy of its list, so that this work is spread over the pages too. */
-  #pieces: (() => EntryList)[] = [];
-  /** If a caller stops between two pages, the next call returns the rest first: no older row may come last. */
-  readonly #unsentPages: (() => string)[] = [];
 
-  constructor(memory: InMemory, { splitsLongLists }: { splitsLongLists: boolean }) {
+  /** @param pieces receives the long lists, and must then be given each page. Without it, they stay in their rows. */
+  constructor(memory: InMemory, pieces?: PiecePages) {
     this.#memory = memory;
-    this.#splitsLongLists = splitsLongLists;
+    this.#pieces = pieces;
   }
 
   get isFull(): boolean {
     return this.#weight >= WEIGHT.fullPage;
   }
 
-  /** Returns a page for each piece, and then one with the rows so far. The store may be used between two pages. */
-  *takePages(): Generator<string, void> {
-    for (const [piecesBefore, createList] of this.#pieces.entries()) {
-      this.#unsentPages.push(() => {
-        return encodePage({ rows: [{ kind: "piece", list: createList() }], piecesBefore });
-      });
-    }
-    const lastPage = this.takePage();
-    this.#unsentPages.push(() => lastPage);
-
-    while (this.#unsentPages.length > 0) {
-      const createPage = this.#unsentPages.shift()!;
-      yield createPage();
-    }
-  }
-
-  /** Returns the rows so far as one page, and begins anew. If lists are split, use takePages() instead. */
+  /** Returns the rows so far as one page, and begins anew. */
   takePage(): string {
-    const page = encodePage({ rows: this.#rows, piecesBefore: this.#pieces.length });
+    const page = encodePage({ rows: this.#rows, piecesBefore: this.#pieces?.count ?? 0 });
     this.#rows = [];
-    this.#pieces = [];
     this.#weight = 0;
     return page;
   }
@@ -204,80 +173,19 @@ export class RowWriter {
   }
 
   #addState(policy: string, key: CountName, { table, slot }: KeyLocation): void {
-    const limits = table.limitsOf(slot);
     const state = table.stateWithMetadata(slot, ANY_TIME);
-    const numbers: number[] = [];
-    appendNumbers(numbers, state, widthOf(limits));
-
-    const entries = this.#saveEntries(state.entries);
-    const metadata = state.metadata ? this.#saveMetadata(metadataOf(state)) : undefined;
-    this.#add({ kind: "key", policy, key, state: { limits, numbers, entries, metadata } });
-  }
-
-  #saveMetadata(metadata: KeyMetadata): SavedMetadata {
-    this.#weight += WEIGHT.metadata + WEIGHT.inactiveCount * metadata.inactive.length;
-    const inactive = metadata.inactive.map(({ id, limit, numbers, entries }) => {
-      return { id, limit, numbers: [...numbers], entries: this.#saveEntries(entries) };
-    });
-    return { ...metadata, inactive };
-  }
-
-  #saveEntries(entriesByLimit: KeyEntries | undefined): SavedEntries | undefined {
-    if (entriesByLimit === undefined) return undefined;
-
-    return Array.from(entriesByLimit, (entries) => {
-      if (entries === undefined) return undefined;
-      return entries instanceof EntryLog ? this.#saveLog(entries) : this.#savePermits(entries);
-    });
-  }
-
-  #saveLog(log: EntryLog): EntryList | PieceRange {
-    this.#weight += WEIGHT.entry * log.size;
-    if (!this.#needsPieces(log.size)) return sliceLog(log, 0, log.size);
-
-    const copy = log.copy();
-    return this.#addPieces(copy.size, (from, to) => sliceLog(copy, from, to));
-  }
-
-  #savePermits({ list }: Permits): EntryList | PieceRange {
-    // The list is in the order of expiry, in which the reader can add them fastest.
-    const permits: SavedPermit[] = [];
-    for (let permit = list.first; permit !== undefined; permit = permit.after) {
-      permits.push(permit);
-    }
-
-    this.#weight += WEIGHT.entry * permits.length;
-    if (!this.#needsPieces(permits.length)) return { kind: "permits", permits };
-    return this.#addPieces(permits.length, (from, to) => {
-      return { kind: "permits", permits: permits.slice(from, to) };
-    });
-  }
-
-  #needsPieces(entries: number): boolean {
-    return this.#splitsLongLists && entries > PIECE_ENTRIES;
-  }
-
-  #addPieces(entries: number, slice: (from: number, to: number) => EntryList): PieceRange {
-    const firstPiece = this.#pieces.length;
-    for (let from = 0; from < entries; from += PIECE_ENTRIES) {
-      const to = Math.min(from + PIECE_ENTRIES, entries);
-      this.#pieces.push(() => slice(from, to));
-    }
-    return { kind: "pieces", from: firstPiece, to: this.#pieces.length };
+    const saved = saveState(table.limitsOf(slot), state, this.#pieces);
+    this.#add({ kind: "key", policy, key, state: saved }, weightOfKey(state));
   }
 }
 
-function appendNumbers(target: number[], { numbers, at }: State, width: number): void {
-  for (let index = at; index < at + width; index += 1) {
-    target.push(numbers[index]!);
-  }
-}
+function weightOfKey(state: State): number {
+  let weight = WEIGHT.row + WEIGHT.entry * countEntries(state.entries);
+  if (!state.metadata) return weight;
 
-/** Only the first slice of a log begins with its `movedUs`, so that the slices can simply be joined. */
-function sliceLog(log: EntryLog, from: number, to: number): EntryList {
-  const numbers = from === 0 ? [log.movedUs] : [];
-  for (let index = from; index < to; index += 1) {
-    numbers.push(log.timeAt(index), log.unitsAt(index));
+  weight += WEIGHT.metadata;
+  for (const count of metadataOf(state).inactive) {
+    weight += WEIGHT.inactiveCount + WEIGHT.entry * countEntries(count.entries);
   }
-  return { kind: "log", numbers };
+  return weight;
 }

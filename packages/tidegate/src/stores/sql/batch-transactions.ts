@@ -1,15 +1,17 @@
 // Runs a batch of calls in one transaction of a database, within a time limit. A transaction that writes also does the
 // housekeeping, so that nobody has to set up a job: it deletes expired rows, and writes the mark against lost data.
+// That mark is a row of our own. If it is ever missing or older, the database has lost commits; see data-mark.ts.
 
 import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import type { RowBatch, RowChange, StoredRows } from "../rows/row-batch.ts";
+import type { RowBatch, RowChange } from "../rows/row-batch.ts";
 import { DataMark } from "./data-mark.ts";
 import { type Durability, mustOutlastCrash } from "./durability.ts";
 import type { LockContention } from "./lock-contention.ts";
 import {
   type RowDatabase,
   type RowsRead,
+  type RowsToWrite,
   type RowTransaction,
   TRANSACTION_MS,
 } from "./row-database.ts";
@@ -31,12 +33,11 @@ interface SweepProgress {
   readonly newRows: number;
 }
 
-/** The outcome of running a batch. The database may roll it back and try again, so it counts only after the commit. */
-interface Attempt {
+/** The outcome of one run of a batch. The database may roll it back and run the batch again. */
+interface Attempt extends RowsToWrite {
   readonly results: BatchResults;
-  readonly changes: RowChange[];
+  /** The new mark, if it is among the changes. */
   readonly mark: RowChange | undefined;
-  readonly rowsToSweep: number;
   readonly sweepProgress: SweepProgress;
 }
 
@@ -68,7 +69,8 @@ export class BatchTransactions {
     const isMarkDue = written.length > 0 && this.#mark.isDue(startedAt, { hasDurableCall });
     const markRows = isMarkDue ? [this.#mark.name] : [];
 
-    let attempt: Attempt | undefined;
+    // The database calls `work` once for each try. The last attempt is the one that it commits.
+    let lastAttempt: Attempt | undefined;
     const transaction: RowTransaction = {
       names: [...batch.names, ...markRows],
       locked: [...written, ...markRows],
@@ -77,21 +79,21 @@ export class BatchTransactions {
       // If a crash could lose a mark, it would raise the alarm although all quotas are intact.
       isDurable: hasDurableCall || isMarkDue,
       isOver: false,
-      work: (stored, now, skipped = new Set(), holders = new Map()) => {
-        attempt = this.#attempt(batch, { stored, now, skipped, holders }, { startedAt, isMarkDue });
-        return { changes: attempt.changes, sweep: attempt.rowsToSweep };
+      work: (read) => {
+        lastAttempt = this.#attempt(batch, read, { startedAt, isMarkDue });
+        return lastAttempt;
       },
     };
 
     const committed = this.#database.transact(transaction);
     if (committed !== undefined) await withTimeLimit(transaction, committed);
 
-    if (attempt?.mark !== undefined) this.#mark.confirm(attempt.mark, startedAt);
-    this.#sweepProgress = attempt?.sweepProgress ?? this.#sweepProgress;
+    if (lastAttempt !== undefined) this.#confirm(lastAttempt, startedAt);
     this.#durability.warnIfNotPersistent();
-    return attempt?.results ?? [];
+    return lastAttempt?.results ?? [];
   }
 
+  /** Runs the calls. Locks and lost data are noted at once, as they are facts even if this attempt is rolled back. */
   #attempt(
     batch: RowBatch,
     read: RowsRead,
@@ -99,24 +101,34 @@ export class BatchTransactions {
   ): Attempt {
     const { stored, now, skipped, holders } = read;
     const run = skipped.size > 0 ? runWithout(skipped, batch, stored, now) : batch.run(stored, now);
+    const results = this.#contention.reviewRun(batch.calls, run, holders, startedAt);
+
     const { changes } = run;
-
-    const results = this.#contention.failStuckCalls(batch.calls, run.results, holders, startedAt);
-    this.#contention.observe(batch.calls, results, changes);
-
-    const hasLockedMark = isMarkDue && !skipped.has(this.#mark.name);
-    if (hasLockedMark) this.#reportLoss(stored, now);
-    // A transaction without changes stays read-only, so it gets no new mark.
-    const mark = hasLockedMark && changes.length > 0 ? this.#mark.next(stored, now) : undefined;
+    const mark = isMarkDue ? this.#reviewMark(read, changes) : undefined;
     if (mark !== undefined) changes.push(mark);
 
     return { results, changes, mark, ...planSweep(this.#sweepProgress, changes, read) };
   }
 
-  #reportLoss(stored: StoredRows, now: number): void {
-    if (!this.#mark.isLost(stored, now)) return;
-    this.#mark.forget();
-    this.#durability.warnOfLoss();
+  /** Warns if the stored mark shows that data was lost. Returns the next mark, if this transaction can write one. */
+  #reviewMark(
+    { stored, now, skipped }: RowsRead,
+    changes: readonly RowChange[],
+  ): RowChange | undefined {
+    if (skipped.has(this.#mark.name)) return undefined;
+
+    if (this.#mark.isLost(stored, now)) {
+      this.#mark.forget();
+      this.#durability.warnOfLoss();
+    }
+    // A transaction without changes stays read-only.
+    return changes.length > 0 ? this.#mark.next(stored, now) : undefined;
+  }
+
+  /** The mark and the sweep of an attempt count only once it is committed. */
+  #confirm({ mark, sweepProgress }: Attempt, startedAt: number): void {
+    if (mark !== undefined) this.#mark.confirm(mark, startedAt);
+    this.#sweepProgress = sweepProgress;
   }
 }
 
@@ -124,15 +136,16 @@ function planSweep(
   { sweptAt, newRows: earlierRows }: SweepProgress,
   changes: readonly RowChange[],
   { stored, now }: RowsRead,
-): Pick<Attempt, "rowsToSweep" | "sweepProgress"> {
+): Pick<Attempt, "sweep" | "sweepProgress"> {
   const newRows = earlierRows + changes.filter(({ name }) => !stored.has(name)).length;
   // The database's clock may also step back.
   const isDue = newRows >= SWEEP_AFTER_ROWS || Math.abs(now - sweptAt) >= SWEEP_AFTER_US;
-  if (!isDue || changes.length === 0)
-    return { rowsToSweep: 0, sweepProgress: { sweptAt, newRows } };
+  if (!isDue || changes.length === 0) {
+    return { sweep: 0, sweepProgress: { sweptAt, newRows } };
+  }
 
-  const rowsToSweep = SWEPT_PER_NEW_ROW * Math.max(newRows, SWEEP_AFTER_ROWS);
-  return { rowsToSweep, sweepProgress: { sweptAt: now, newRows: 0 } };
+  const sweep = SWEPT_PER_NEW_ROW * Math.max(newRows, SWEEP_AFTER_ROWS);
+  return { sweep, sweepProgress: { sweptAt: now, newRows: 0 } };
 }
 
 /** Ends a transaction after TRANSACTION_MS. The time passes in steps, so that a pause of this process counts as one. */

@@ -1,6 +1,11 @@
 // Tracks the rows for which this node competes with others. A transaction skips the rows that another node has locked,
 // and their calls are postponed. If we only tried again, a busier node might hold the lock every time. So the next
 // transaction briefly waits for these rows in the database's own queue, which gives each node a turn.
+//
+// A wait delays all calls of its batch, so we stop waiting for rows in three cases:
+// - a row is stuck: one transaction keeps it locked, and no wait will help;
+// - a batch was answered without a write, as when a busy key is denied, which needs no lock;
+// - a batch has waited in vain, and has delayed the calls of other keys by it.
 
 import type { SteadyClock } from "../../ports/clock.ts";
 import type { RowChange } from "../rows/row-batch.ts";
@@ -44,11 +49,29 @@ export class LockContention {
   }
 
   /**
-   * A row that one transaction keeps locked is an outage for its key, and no wait will help. Returns the results with
-   * an error for each postponed call that needs such a row.
+   * Reviews a batch that has run, but is not committed yet. Returns its results, in which a call that needs a stuck row
+   * has an error instead of being postponed.
    * @param holders the id of the transaction that holds each skipped row.
    */
-  failStuckCalls(
+  reviewRun(
+    calls: readonly RowCall[],
+    run: { readonly results: BatchResults; readonly changes: readonly RowChange[] },
+    holders: ReadonlyMap<string, string>,
+    startedAt: number,
+  ): BatchResults {
+    const results = this.#failStuckCalls(calls, run.results, holders, startedAt);
+
+    const isCallerPostponed = calls.some(
+      (call, index) => results[index] === undefined && hasCaller(call),
+    );
+    if (isCallerPostponed) this.#lastPostponedAt = this.#clock.steady();
+
+    const neededNoLock = run.changes.length === 0 && !results.includes(undefined);
+    if (neededNoLock) this.#awaited.clear();
+    return results;
+  }
+
+  #failStuckCalls(
     calls: readonly RowCall[],
     results: BatchResults,
     holders: ReadonlyMap<string, string>,
@@ -68,18 +91,7 @@ export class LockContention {
     });
   }
 
-  /** Call it each time a batch has run, before its commit. */
-  observe(calls: readonly RowCall[], results: BatchResults, changes: readonly RowChange[]): void {
-    const isCallerPostponed = calls.some(
-      (call, index) => results[index] === undefined && hasCaller(call),
-    );
-    if (isCallerPostponed) this.#lastPostponedAt = this.#clock.steady();
-
-    // All calls were answered without a write, as when a busy key is denied. That needs no lock, so stop waiting.
-    if (changes.length === 0 && !results.includes(undefined)) this.#awaited.clear();
-  }
-
-  /** Call it after each commit, with the calls of that batch that got no result. */
+  /** Chooses the rows for which the next transaction waits, from the calls that a committed batch has postponed. */
   planNextWait(postponed: readonly PostponedCall[], batchSize: number): void {
     const [oldest] = postponed;
     if (oldest === undefined) {
@@ -88,8 +100,8 @@ export class LockContention {
     }
     this.#waitingSince = Math.min(this.#waitingSince, oldest.since);
 
-    // If this batch has waited in vain, and has delayed other keys by it, the next one does not wait.
-    const hasDelayedOthers = this.#awaited.size > 0 && postponed.length < batchSize;
+    const hasWaitedInVain = this.#awaited.size > 0;
+    const hasDelayedOthers = hasWaitedInVain && postponed.length < batchSize;
     const rows = hasDelayedOthers ? [] : postponed.flatMap(({ call }) => rowsToLock(call));
     this.#awaited = new Set(rows);
   }

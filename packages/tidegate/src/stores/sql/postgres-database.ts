@@ -4,29 +4,33 @@
 import type pg from "pg";
 import { isBug, isConnectTimeout } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
-import { createSystemId } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
+import { PostgresCommits } from "./postgres-commits.ts";
 import { SQL_STATE } from "./postgres-errors.ts";
 import { PostgresRows } from "./postgres-rows.ts";
 import { createPool, PostgresSession } from "./postgres-session.ts";
 import { PostgresSetUp } from "./postgres-set-up.ts";
-import { PostgresTable, ROLLBACK, terminateSessions } from "./postgres-statements.ts";
+import { PostgresTable, ROLLBACK } from "./postgres-statements.ts";
 import { PreparedStatements } from "./prepared-statements.ts";
 import { type RowDatabase, type RowTransaction, TRANSACTION_MS } from "./row-database.ts";
+
+/**
+ * Whether to repeat a transaction after an error.
+ * - "always": the error proves that nothing was committed, and we have removed its cause.
+ * - "once": the cause may have passed. This holds only for a first try that has sent no commit.
+ */
+type Retry = "always" | "once" | "never";
 
 export class PostgresDatabase implements RowDatabase {
   readonly name = "PostgreSQL";
   readonly timeoutMs = 250;
   readonly #config: pg.ClientConfig;
-  /** A comment in each COMMIT of counts, by which this store finds its own session in pg_stat_activity. */
-  readonly #commitTag = `/* tidegate ${createSystemId()} */`;
+  readonly #commits = new PostgresCommits();
   readonly #clock = createSystemClock();
   readonly #prepared = new PreparedStatements();
   readonly #setUp: PostgresSetUp;
   readonly #rows: PostgresRows;
   #pool: pg.Pool | undefined;
-  /** Whether a commit got no answer, so that the server may still be working on it. */
-  #hasOpenCommit = false;
 
   /** @param tableName with its schema. */
   constructor(config: pg.ClientConfig, tableName: string) {
@@ -55,13 +59,16 @@ export class PostgresDatabase implements RowDatabase {
       transaction.abort = () => session.close();
 
       try {
-        if (this.#hasOpenCommit) await this.#endOpenCommit(session);
+        if (this.#commits.isUnconfirmed) await this.#commits.endUnconfirmed(session);
         if (!this.#setUp.hasTable) await this.#setUp.ensureTable(session);
         await this.#run(session, transaction, { mayWait: isFirstTry });
         session.release();
         return;
       } catch (error) {
-        await this.#recover(error, session, transaction, { isFirstTry });
+        const retry = await this.#recover(error, session, transaction);
+        const isSafeOnce = isFirstTry && !session.hasSentCommit;
+        const mayRetry = retry === "always" || (retry === "once" && isSafeOnce);
+        if (!mayRetry) throw this.#setUp.withRemedy(error);
       }
     }
   }
@@ -77,7 +84,7 @@ export class PostgresDatabase implements RowDatabase {
     options: { mayWait: boolean },
   ): Promise<void> {
     const read = await this.#rows.read(session, transaction, options);
-    const work = transaction.work(read.stored, read.now, read.skipped, read.holders);
+    const work = transaction.work(read);
     // Without locks, no transaction was begun.
     if (transaction.locked.length === 0) return;
 
@@ -87,83 +94,73 @@ export class PostgresDatabase implements RowDatabase {
       return;
     }
 
-    this.#hasOpenCommit = true;
-    await session.commit(statements, this.#commitTag);
-    this.#hasOpenCommit = false;
+    await this.#commits.commit(session, statements);
   }
 
-  /** Cleans up after a failed try. It throws unless the transaction may be tried again. */
+  /** Ends the session of a failed try, and removes the cause of its error if we can. */
   async #recover(
     error: unknown,
     session: PostgresSession,
-    transaction: RowTransaction,
-    { isFirstTry }: { isFirstTry: boolean },
-  ): Promise<void> {
+    { awaited }: RowTransaction,
+  ): Promise<Retry> {
     const { code } = error as { code?: string };
     const wasUnprepared = this.#prepared.recover(code);
-    const isConnectionLost = await session.run(ROLLBACK).then(
-      () => false,
-      () => true,
-    );
+    const isConnectionAlive = await tryRollback(session);
 
-    // After a failover, a new connection may lead to the new primary.
-    const needsNewConnection = isConnectionLost || code === SQL_STATE.readOnly;
+    // After a failover, our server is read-only, and a new connection may lead to the new primary.
+    const needsNewConnection = !isConnectionAlive || code === SQL_STATE.readOnly;
     if (needsNewConnection || this.#setUp.isUnsupported) {
       session.close();
     } else {
       session.release();
     }
 
-    // These errors prove that nothing was committed, and the next try removes their cause.
+    // This process has paused for too long, or the server has lost our prepared statements.
     if (code === SQL_STATE.idleInTransaction || wasUnprepared) {
-      this.#hasOpenCommit = false;
-      return;
+      this.#commits.confirmRollback();
+      return "always";
     }
+
+    // Someone has dropped the table. The next try creates it again.
     if (code === SQL_STATE.noTable && this.#setUp.hasTable) {
       this.#setUp.forgetTable();
-      return;
+      return "always";
     }
 
-    // Two more causes get one retry: the server may have closed an idle connection, and the short timeout of a wait for
-    // locks may have struck a later statement.
-    const hasWaitTimedOut = code === SQL_STATE.timedOut && transaction.awaited.length > 0;
-    const mayPass = needsNewConnection || hasWaitTimedOut;
-    if (!mayPass || !isFirstTry || session.hasSentCommit) throw this.#setUp.withRemedy(error);
+    // The short timeout of a wait for locks may have struck a later statement. The next try does not wait.
+    const hasWaitTimedOut = code === SQL_STATE.timedOut && awaited.length > 0;
+    return needsNewConnection || hasWaitTimedOut ? "once" : "never";
   }
 
+  /** Borrows the pool's connection. While the transaction has time left, it tries again after a timeout. */
   async #connect(transaction: RowTransaction): Promise<PostgresSession> {
-    this.#setUp.rejectUnsupported();
-    this.#pool ??= createPool(this.#config);
+    for (;;) {
+      this.#setUp.rejectUnsupported();
+      this.#pool ??= createPool(this.#config);
 
-    const startedAt = this.#clock.steady();
-    try {
-      return new PostgresSession(await this.#pool.connect(), this.#prepared);
-    } catch (cause) {
-      // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
-      // make no allowance for that, so the error says nothing about the database.
-      const hasPaused = this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS;
-      if (!transaction.isOver && (hasPaused || isConnectTimeout(cause))) {
-        return this.#connect(transaction);
+      const startedAt = this.#clock.steady();
+      try {
+        return new PostgresSession(await this.#pool.connect(), this.#prepared);
+      } catch (cause) {
+        // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
+        // make no allowance for that, so the error says nothing about the database.
+        const hasPaused = this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS;
+        const mayRetry = !transaction.isOver && (hasPaused || isConnectTimeout(cause));
+        if (!mayRetry) throw this.#setUp.withRemedy(asOutage(cause));
       }
-
-      // A function for the password may call fetch(), whose TypeError must count as an outage and not as our bug.
-      const error = isBug(cause) ? new Error(messageOf(cause), { cause }) : cause;
-      throw this.#setUp.withRemedy(error);
     }
   }
+}
 
-  /**
-   * No timeout ends a commit that waits for a standby or a disk, and neither does closing its connection. Each further
-   * transaction would leave one more behind, so none begins until this one has ended.
-   */
-  async #endOpenCommit(session: PostgresSession): Promise<void> {
-    const [rows] = await session.run(terminateSessions(this.#commitTag));
-    const stillRunning = Number(rows![0]![0]);
-    if (stillRunning > 0) {
-      throw new Error(
-        "the last commit has not finished; check the disk and the synchronous standbys of the database",
-      );
-    }
-    this.#hasOpenCommit = false;
-  }
+/** Returns false if the connection is lost. */
+function tryRollback(session: PostgresSession): Promise<boolean> {
+  return session.run(ROLLBACK).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** A function for the password may call fetch(), whose TypeError must count as an outage and not as our bug. */
+function asOutage(cause: unknown): unknown {
+  return isBug(cause) ? new Error(messageOf(cause), { cause }) : cause;
 }

@@ -8,15 +8,15 @@ import { SQL_STATE } from "./postgres-errors.ts";
 import type { PostgresSession, Statement, TextRows } from "./postgres-session.ts";
 import {
   BEGIN,
+  CONFIGURE_BASICS,
+  CONFIGURE_DURABLE_WRITE,
+  CONFIGURE_FAST_WRITE,
   IS_STANDBY,
   type PostgresTable,
   READ_CLOCK,
   ROLLBACK,
-  SET_UP,
-  SET_UP_ASYNC,
-  SET_UP_LOCKS,
 } from "./postgres-statements.ts";
-import type { RowsRead, RowTransaction } from "./row-database.ts";
+import type { RowsRead, RowsToWrite, RowTransaction } from "./row-database.ts";
 
 /** After this many transactions in a row that found and locked all their rows, the next one expects that too. */
 const OPTIMISTIC_AFTER = 4;
@@ -56,8 +56,11 @@ export class PostgresRows {
   }
 
   async #readWithoutLocks(session: PostgresSession, names: readonly string[]): Promise<RowsRead> {
-    const results = await session.run(SET_UP, IS_STANDBY, this.#table.read(names), READ_CLOCK);
-    const [standby, rows, clock] = lastThree(results);
+    const [standby, rows, clock] = await query(
+      session,
+      [CONFIGURE_BASICS],
+      [IS_STANDBY, this.#table.read(names), READ_CLOCK],
+    );
 
     // A standby rejects locks by itself, but would answer a plain read.
     if (onlyValue(standby) !== "f") {
@@ -69,28 +72,52 @@ export class PostgresRows {
 
   async #lockAndRead(
     session: PostgresSession,
-    { names, locked, ageMs, isDurable }: RowTransaction,
+    transaction: RowTransaction,
     awaited: readonly string[],
   ): Promise<RowsRead> {
-    const table = this.#table;
-    const lock = [isDurable ? SET_UP_LOCKS : SET_UP_ASYNC, table.lock(locked)];
-    const statements: Statement[] = [];
-
-    // If all rows exist and are free, the statement that locks them also reads them: four statements in place of nine.
-    const isOptimistic = names.length === locked.length && this.#smoothReads >= OPTIMISTIC_AFTER;
-    if (isOptimistic) {
-      const [_setUp, rows, clock] = lastThree(await session.run(BEGIN, ...lock, READ_CLOCK));
-      const read = parseRows(rows, clock, []);
-      if (hasLockedAll(locked, read)) return read;
-      statements.push(ROLLBACK);
+    const { names, locked, isDurable } = transaction;
+    const locksAllRows = names.length === locked.length;
+    if (!locksAllRows || this.#smoothReads < OPTIMISTIC_AFTER) {
+      return this.#lockCarefully(session, transaction, awaited, []);
     }
 
-    statements.push(...table.addMissing(locked, this.#likelyExpiry), BEGIN);
-    if (awaited.length > 0) statements.push(...table.waitFor(awaited, ageMs));
-    statements.push(...lock, table.read(names), READ_CLOCK);
-    const [lockedRows, rows, clock] = lastThree(await session.run(...statements));
+    // If all rows exist and are free, the statement that locks them also reads them: four statements in place of nine.
+    const [rows, clock] = await query(
+      session,
+      [BEGIN, settingsFor(isDurable)],
+      [this.#table.lock(locked), READ_CLOCK],
+    );
+    const read = parseRows(rows, clock, []);
+    return hasLockedAll(locked, read)
+      ? read
+      : this.#lockCarefully(session, transaction, awaited, [ROLLBACK]);
+  }
 
-    const granted = new Set(lockedRows.map(([name]) => name));
+  /**
+   * Adds the missing rows, waits briefly for the `awaited` ones, locks those that are free, and reads all.
+   * @param cleanUp statements to send first, in the same round trip.
+   */
+  async #lockCarefully(
+    session: PostgresSession,
+    { names, locked, ageMs, isDurable }: RowTransaction,
+    awaited: readonly string[],
+    cleanUp: readonly Statement[],
+  ): Promise<RowsRead> {
+    const table = this.#table;
+    const preparations = [
+      ...cleanUp,
+      ...table.addMissing(locked, this.#likelyExpiry),
+      BEGIN,
+      ...(awaited.length > 0 ? table.waitFor(awaited, ageMs) : []),
+      settingsFor(isDurable),
+    ];
+    const [grantedRows, rows, clock] = await query(session, preparations, [
+      table.lock(locked),
+      table.read(names),
+      READ_CLOCK,
+    ]);
+
+    const granted = new Set(grantedRows.map(([name]) => name));
     const skipped = locked.filter((name) => !granted.has(name));
     const read = parseRows(rows, clock, skipped);
     this.#smoothReads = hasLockedAll(locked, read) ? this.#smoothReads + 1 : 0;
@@ -101,7 +128,7 @@ export class PostgresRows {
   planWrites(
     locked: readonly string[],
     { stored, now, skipped }: RowsRead,
-    { changes, sweep }: ReturnType<RowTransaction["work"]>,
+    { changes, sweep }: RowsToWrite,
   ): Statement[] {
     const written = changes.filter(({ text }) => text !== "");
     const newTexts = new Map(changes.map(({ name, text }) => [name, text]));
@@ -135,9 +162,18 @@ function parseRows(rows: TextRows, clock: TextRows, skippedRows: readonly string
   return { stored, now: Number(onlyValue(clock)), skipped, holders };
 }
 
-/** Returns the results of the last three statements of a round trip. The earlier ones only prepare them. */
-function lastThree(results: readonly TextRows[]): [TextRows, TextRows, TextRows] {
-  return results.slice(-3) as [TextRows, TextRows, TextRows];
+/** Sends both lists of statements in one round trip, and returns the rows of each of the `queries`. */
+async function query<const Queries extends readonly Statement[]>(
+  session: PostgresSession,
+  preparations: readonly Statement[],
+  queries: Queries,
+) {
+  const results = await session.run(...preparations, ...queries);
+  return results.slice(preparations.length) as { [Index in keyof Queries]: TextRows };
+}
+
+function settingsFor(isDurable: boolean): Statement {
+  return isDurable ? CONFIGURE_DURABLE_WRITE : CONFIGURE_FAST_WRITE;
 }
 
 function onlyValue(rows: TextRows): string | undefined {

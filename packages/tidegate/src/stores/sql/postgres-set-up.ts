@@ -5,13 +5,29 @@ import type pg from "pg";
 import { messageOf } from "../../platform/message-of.ts";
 import { findGeneralRemedy, SQL_STATE } from "./postgres-errors.ts";
 import type { PostgresSession, Statement } from "./postgres-session.ts";
-import { BEGIN, COMMIT, LOCK_SCHEMA, type PostgresTable, SET_UP } from "./postgres-statements.ts";
+import {
+  BEGIN,
+  COMMIT,
+  CONFIGURE_BASICS,
+  LOCK_SCHEMA,
+  type PostgresTable,
+} from "./postgres-statements.ts";
 
 /** The pg_class.relpersistence of a table that a crash empties. */
 const UNLOGGED = "u";
 
 const PGLITE_PROBLEM =
   "it is PGlite, which has only one session; in tests, leave out the store to count in memory";
+
+interface ServerFacts {
+  readonly hasSchema: boolean;
+  readonly table: "missing" | "unlogged" | "logged";
+  readonly isFsyncOff: boolean;
+  readonly isSynchronousCommitOff: boolean;
+  /** Quoted for SQL. */
+  readonly role: string;
+  readonly isPglite: boolean;
+}
 
 export class PostgresSetUp {
   readonly #table: PostgresTable;
@@ -46,35 +62,37 @@ export class PostgresSetUp {
     this.#state = "unchecked";
   }
 
+  /** Inspects the server, and creates the table if it is missing. */
   async ensureTable(session: PostgresSession): Promise<void> {
     const [rows] = await session.run(this.#table.inspect());
-    const [schema, persistence, fsync, synchronousCommit, role, version] = rows![0]!;
-    this.#role = role!;
+    const server = parseFacts(rows![0]!);
 
-    if (/PGlite|emscripten|emcc/i.test(version!)) this.#state = "is PGlite";
+    this.#role = server.role;
+    if (server.isPglite) this.#state = "is PGlite";
     this.rejectUnsupported();
-
-    if (persistence === UNLOGGED) {
-      this.#persistenceRemedy = `Run ALTER TABLE ${this.#table.name} SET LOGGED`;
-    } else if (fsync === "off") {
-      this.#persistenceRemedy = "Set fsync = on";
-    } else if (synchronousCommit === "off") {
-      this.#persistenceRemedy = `Run ALTER ROLE ${role} SET synchronous_commit = on`;
-    }
+    this.#persistenceRemedy = this.#findPersistenceRemedy(server) ?? this.#persistenceRemedy;
 
     // Create only the missing objects. Even with IF NOT EXISTS, CREATE needs a permission, and may wait for writers.
-    const isTableMissing = persistence === null;
-    if (isTableMissing) {
+    if (server.table === "missing") {
       const [createSchema, ...createTable] = this.#table.definition();
-      await this.#create(session, schema === null ? [createSchema, ...createTable] : createTable);
+      await this.#create(session, server.hasSchema ? createTable : [createSchema, ...createTable]);
     }
     this.#state = "has table";
+  }
+
+  #findPersistenceRemedy(server: ServerFacts): string | undefined {
+    if (server.table === "unlogged") return `Run ALTER TABLE ${this.#table.name} SET LOGGED`;
+    if (server.isFsyncOff) return "Set fsync = on";
+    if (server.isSynchronousCommitOff) {
+      return `Run ALTER ROLE ${server.role} SET synchronous_commit = on`;
+    }
+    return undefined;
   }
 
   async #create(session: PostgresSession, definition: readonly string[]): Promise<void> {
     const statements = definition.map((sql): Statement => [sql]);
     try {
-      await session.run(BEGIN, SET_UP, LOCK_SCHEMA, ...statements, COMMIT);
+      await session.run(BEGIN, CONFIGURE_BASICS, LOCK_SCHEMA, ...statements, COMMIT);
     } catch (cause) {
       if ((cause as pg.DatabaseError).code !== SQL_STATE.noPermission) throw cause;
 
@@ -108,4 +126,18 @@ export class PostgresSetUp {
     const { schema, name } = this.#table;
     return `GRANT USAGE ON SCHEMA ${schema} TO ${role}; GRANT SELECT, INSERT, UPDATE, DELETE ON ${name} TO ${role}`;
   }
+}
+
+/** Parses the row that PostgresTable.inspect() selects. */
+function parseFacts(row: readonly (string | null)[]): ServerFacts {
+  const [schema, persistence, fsync, synchronousCommit, role, version] = row;
+  const existingTable = persistence === UNLOGGED ? "unlogged" : "logged";
+  return {
+    hasSchema: schema !== null,
+    table: persistence === null ? "missing" : existingTable,
+    isFsyncOff: fsync === "off",
+    isSynchronousCommitOff: synchronousCommit === "off",
+    role: String(role),
+    isPglite: /PGlite|emscripten|emcc/i.test(String(version)),
+  };
 }

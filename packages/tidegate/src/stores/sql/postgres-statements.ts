@@ -23,7 +23,8 @@ const STATEMENT_MS = 0.8 * TRANSACTION_MS;
  * statement uses the index even if it was planned while the table was nearly empty. If a migration has dropped an
  * index, that setting inflates the estimated cost, and the JIT would compile the statement at each use.
  */
-const SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true), set_config('row_security', 'off', true),
+const BASIC_SETTINGS = `set_config('statement_timeout', '${STATEMENT_MS}', true),
+  set_config('row_security', 'off', true),
   set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`;
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
 
@@ -33,7 +34,8 @@ const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)";
  */
 const MAX_AGE = `CASE current_setting('transaction_timeout', true)
   WHEN '0' THEN set_config('transaction_timeout', '5s', true) END`;
-const LOCK_SETTINGS = `${SETTINGS}, set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true),
+const LOCKING_SETTINGS = `${BASIC_SETTINGS},
+  set_config('idle_in_transaction_session_timeout', '${TRANSACTION_MS}', true),
   ${MAX_AGE}`;
 
 /** The time in microseconds. now() would return the start of the transaction, before its locks were taken. */
@@ -46,17 +48,20 @@ const CLOCK = "(date_part('epoch', clock_timestamp()) * 1000000)::bigint";
  */
 const ON_PRIMARY = "FOR SHARE";
 
-export const SET_UP: Statement = select(SETTINGS);
 export const READ_CLOCK: Statement = select(CLOCK);
 export const IS_STANDBY: Statement = select("pg_is_in_recovery()");
 export const BEGIN: Statement = ["BEGIN ISOLATION LEVEL READ COMMITTED"];
 export const COMMIT: Statement = ["COMMIT"];
 export const ROLLBACK: Statement = ["ROLLBACK"];
 
-/** Like SET_UP. The server also ends the transaction, and frees its rows, if this node is silent for a second. */
-export const SET_UP_LOCKS: Statement = select(LOCK_SETTINGS);
-/** Like SET_UP_LOCKS. The commit waits neither for the disk nor for a standby. */
-export const SET_UP_ASYNC: Statement = select(`${LOCK_SETTINGS}, ${ASYNC_COMMIT}`);
+// Each transaction applies its settings with one of these three statements.
+
+/** For reads, and to create the table. */
+export const CONFIGURE_BASICS: Statement = select(BASIC_SETTINGS);
+/** The server also ends the transaction, and frees its locked rows, if this node is silent for a second. */
+export const CONFIGURE_DURABLE_WRITE: Statement = select(LOCKING_SETTINGS);
+/** The same, but the commit waits neither for the disk nor for a standby. */
+export const CONFIGURE_FAST_WRITE: Statement = select(`${LOCKING_SETTINGS}, ${ASYNC_COMMIT}`);
 
 /** Lets one node at a time create the table, because IF NOT EXISTS fails if two nodes run it at once. */
 export const LOCK_SCHEMA: Statement = select("pg_advisory_xact_lock(hashtext('tidegate'))");
@@ -132,7 +137,7 @@ export class PostgresTable {
       WHERE (SELECT true FROM ${this.#quoted} WHERE name = wanted) IS NULL ON CONFLICT (name) DO NOTHING`;
     return [
       BEGIN,
-      select(`${SETTINGS}, ${ASYNC_COMMIT}`),
+      select(`${BASIC_SETTINGS}, ${ASYNC_COMMIT}`),
       [insert, names.toSorted().join("\n"), `${expires}`],
       COMMIT,
     ];

@@ -33,16 +33,11 @@ export interface RowTransaction {
   readonly ageMs: number;
   /** If false, the commit need not wait for the disk or a standby. */
   readonly isDurable: boolean;
-  /**
-   * Runs the calls; RowsRead describes the arguments. Returns the rows to write, and how many expired rows to delete at
-   * most. Call it again only after a rollback.
-   */
-  work(
-    stored: StoredRows,
-    now: number,
-    skipped?: ReadonlySet<string>,
-    holders?: ReadonlyMap<string, string>,
-  ): { changes: RowChange[]; sweep: number };
+  /** Runs the calls on the rows. Call it again only after a rollback. */
+  work(read: RowsRead): RowsToWrite;
+
+  // The next two work like `aborted` and `onabort` of an AbortSignal.
+
   /** The store sets this at the time limit. The calls have failed then, so the transaction must not begin or commit. */
   isOver: boolean;
   /** The database may set this, to be called at the time limit. */
@@ -58,4 +53,10 @@ export interface RowsRead {
   readonly skipped: ReadonlySet<string>;
   /** By skipped row: the id of the transaction that holds it, if the database shows that. */
   readonly holders: ReadonlyMap<string, string>;
+}
+
+export interface RowsToWrite {
+  readonly changes: readonly RowChange[];
+  /** How many expired rows to delete at most. */
+  readonly sweep: number;
 }

@@ -19,6 +19,12 @@ import { COUNTS_FILE, SqliteFiles } from "./sqlite-files.ts";
 
 type Statements = ReturnType<typeof prepareStatements>;
 
+/** A try that has found the file locked. */
+interface Busy {
+  /** The file's data_version, if it could be read. It changes with each commit of another process. */
+  readonly version: number | undefined;
+}
+
 /** The write-ahead log is restarted at this size. */
 const MAX_LOG_BYTES = 4_000_000;
 const WRITES_PER_LOG_CHECK = 16;
@@ -64,7 +70,8 @@ export class SqliteDatabase implements RowDatabase {
 
   /** Returns a promise only if the file is busy. */
   transact(transaction: RowTransaction): Promise<void> | undefined {
-    return this.#try(transaction, undefined);
+    const result = this.#try(transaction, undefined);
+    return result === "finished" ? undefined : this.#retryWhileBusy(transaction, result);
   }
 
   close(): void {
@@ -73,33 +80,33 @@ export class SqliteDatabase implements RowDatabase {
     this.#statements = undefined;
   }
 
-  /** @param busyVersion the file's data_version when the last try found it locked. Commits of others change it. */
-  #try(transaction: RowTransaction, busyVersion: unknown): Promise<void> | undefined {
-    if (transaction.isOver) return undefined;
+  async #retryWhileBusy(transaction: RowTransaction, firstResult: Busy): Promise<void> {
+    let result: Busy | "finished" = firstResult;
+    while (result !== "finished") {
+      await new Promise<void>((resolve) => systemTimer.after(RETRY_MS, resolve));
+      result = this.#try(transaction, result.version);
+    }
+  }
+
+  /** Runs the transaction once, and cleans up after an error. A transaction past its time limit counts as finished. */
+  #try(transaction: RowTransaction, lastVersion: Busy["version"]): Busy | "finished" {
+    if (transaction.isOver) return "finished";
 
     try {
       const database = this.#connect();
       this.#statements ??= prepareStatements(database);
-      const sql = this.#statements;
 
-      const needsLock = transaction.locked.length > 0;
-      const hasLock = needsLock ? tryToLock(sql) : false;
-      if (needsLock && !hasLock) {
-        // As long as nobody commits, the holder of the lock may be stuck. Wait, at most until the time limit.
-        const version = sql.version.get()!.data_version;
-        const haveOthersCommitted = busyVersion !== undefined && version !== busyVersion;
-        if (!haveOthersCommitted) return this.#tryLater(transaction, version);
-      }
+      const access = begin(this.#statements, transaction, lastVersion);
+      if (access !== "write" && access !== "read") return access;
 
-      // If others commit but we get no turn, that is overload. We only read then, and report our rows as skipped.
-      if (!hasLock) sql.beginReading.run();
-      const skipped = hasLock ? undefined : new Set(transaction.locked);
-      const hasWritten = this.#runAndCommit(sql, transaction, skipped);
+      // Without the lock, we report all rows as skipped. The calls that need to write are then postponed.
+      const skipped = new Set(access === "write" ? undefined : transaction.locked);
+      const hasWritten = this.#runAndCommit(this.#statements, transaction, skipped);
       if (hasWritten) this.#countWrite(database);
-      return undefined;
+      return "finished";
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (isBusy(error)) return this.#tryLater(transaction, busyVersion);
+      if (isBusy(error)) return { version: lastVersion };
 
       // A new connection creates a dropped table, and can write to a file that was read-only.
       if (this.#files !== undefined) this.close();
@@ -107,16 +114,11 @@ export class SqliteDatabase implements RowDatabase {
     }
   }
 
-  async #tryLater(transaction: RowTransaction, busyVersion: unknown): Promise<void> {
-    await new Promise<void>((resolve) => systemTimer.after(RETRY_MS, resolve));
-    await this.#try(transaction, busyVersion);
-  }
-
   /** Completes a transaction that has begun. Returns whether it has changed any row. */
   #runAndCommit(
     sql: Statements,
     { names, work }: RowTransaction,
-    skipped: ReadonlySet<string> | undefined,
+    skipped: ReadonlySet<string>,
   ): boolean {
     const stored = new Map<string, string>();
     for (const name of names) {
@@ -125,7 +127,7 @@ export class SqliteDatabase implements RowDatabase {
     }
 
     const now = this.#clock.now();
-    const { changes, sweep } = work(stored, now, skipped);
+    const { changes, sweep } = work({ stored, now, skipped, holders: new Map() });
 
     for (const { name, text, expires } of changes) {
       if (text === "") {
@@ -185,6 +187,28 @@ function prepareStatements(database: DatabaseSync) {
     remove: database.prepare(REMOVE_ROW),
     sweep: database.prepare(SWEEP_ROWS),
   };
+}
+
+/**
+ * Begins a transaction, and returns which access it has got. If the file is locked, there are two cases:
+ * - Nobody has committed since the last try. The holder may be stuck, so we try again, up to the time limit.
+ * - Others commit, but we get no turn. That is overload and no outage, so we go on without the lock, and only read.
+ */
+function begin(
+  sql: Statements,
+  { locked }: RowTransaction,
+  lastVersion: Busy["version"],
+): "write" | "read" | Busy {
+  if (locked.length > 0) {
+    const hasLock = tryToLock(sql);
+    if (hasLock) return "write";
+
+    const version = sql.version.get()!.data_version as number;
+    const haveOthersCommitted = lastVersion !== undefined && version !== lastVersion;
+    if (!haveOthersCommitted) return { version };
+  }
+  sql.beginReading.run();
+  return "read";
 }
 
 /** Begins a transaction that writes. Returns false if the file is busy. */

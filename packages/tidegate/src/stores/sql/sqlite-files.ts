@@ -14,6 +14,9 @@ import { DatabaseSync } from "node:sqlite";
  */
 export const COUNTS_FILE = "tidegate-counts.db";
 
+/** The row in the lock database: the inode of the `file`, and the inode and birth time of the `log`. */
+type OpenedFiles = Record<string, unknown> | undefined;
+
 export class SqliteFiles {
   readonly #directory: string;
   readonly #file: string;
@@ -48,18 +51,14 @@ export class SqliteFiles {
     try {
       lock.exec("BEGIN EXCLUSIVE; CREATE TABLE IF NOT EXISTS opened (file TEXT, log TEXT)");
 
-      // The remaining files of the old connection are of no use without the others.
-      if (old !== undefined) removeFiles(this.#paths.filter((path) => this.#isUnchanged(path)));
-      const lastOpened = lock.prepare("DELETE FROM opened RETURNING *").get();
-      this.#removeOrphanedLog(lastOpened);
-      if (!existsSync(this.#file)) createDatabase(this.#file, old);
+      this.#repairFiles(lock, old);
 
       database = new DatabaseSync(this.#file);
       database.exec(setUp);
 
       const inodes = new Map(this.#paths.map((path) => [path, inodeOf(path)]));
       const recordOpened = lock.prepare("INSERT INTO opened VALUES (?, ?)");
-      recordOpened.run(`${inodes.get(this.#file)}`, identityOf(this.#log));
+      recordOpened.run(`${inodes.get(this.#file)}`, inodeAndBirthOf(this.#log));
       lock.exec("COMMIT");
       this.#inodes = inodes;
       return database;
@@ -71,10 +70,20 @@ export class SqliteFiles {
     }
   }
 
+  /** Leaves a database file in place, and no log that belongs to another one. */
+  #repairFiles(lock: DatabaseSync, old: DatabaseSync | undefined): void {
+    // The remaining files of the old connection are of no use without the others. It can still read them for a copy.
+    if (old !== undefined) removeFiles(this.#paths.filter((path) => this.#isUnchanged(path)));
+
+    const lastOpened = lock.prepare("DELETE FROM opened RETURNING *").get();
+    this.#removeOrphanedLog(lastOpened);
+    if (!existsSync(this.#file)) createDatabase(this.#file, old);
+  }
+
   /** If only the database was deleted or replaced, SQLite would apply the log of the previous one to the new one. */
-  #removeOrphanedLog(lastOpened: Record<string, unknown> | undefined): void {
+  #removeOrphanedLog(lastOpened: OpenedFiles): void {
     const isOtherDatabase = lastOpened?.file !== `${inodeOf(this.#file)}`;
-    const hasOldLog = isOtherDatabase && lastOpened?.log === identityOf(this.#log);
+    const hasOldLog = isOtherDatabase && lastOpened?.log === inodeAndBirthOf(this.#log);
     if (hasOldLog || !existsSync(this.#file)) removeFiles([this.#log, this.#logIndex]);
   }
 
@@ -106,7 +115,7 @@ function inodeOf(path: string): bigint | undefined {
 }
 
 /** Adds the time of creation, because an inode alone may be reused, as by a backup that is restored with its log. */
-function identityOf(path: string): string {
+function inodeAndBirthOf(path: string): string {
   const stat = statOf(path);
   return `${stat?.ino} ${stat?.birthtimeNs}`;
 }

@@ -34,7 +34,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
         [...skipped].map((name) => [name, database.isStuck ? "7" : `${database.locksLeft}`]),
       );
       const stored = new Map([...rows].filter(([name]) => names.includes(name)));
-      for (const { name, text } of work(stored, clock.now(), skipped, holders).changes) {
+      for (const { name, text } of work({ stored, now: clock.now(), skipped, holders }).changes) {
         assert.ok(!skipped.has(name));
         rows.set(name, text);
       }

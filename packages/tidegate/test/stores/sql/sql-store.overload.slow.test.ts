@@ -25,7 +25,8 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
         elapsedMs += 50;
         const stored = new Map([...rows].filter(([name]) => names.includes(name)));
         const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
-        for (const { name, text } of work(stored, clock.now(), skipped).changes)
+        for (const { name, text } of work({ stored, now: clock.now(), skipped, holders: new Map() })
+          .changes)
           rows.set(name, text);
         await timer.advanceMs(50);
       },

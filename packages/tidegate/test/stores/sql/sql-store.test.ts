@@ -13,7 +13,11 @@ import { sized } from "tidegate-test-support/size";
 import { test, vi } from "vitest";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { systemTimer } from "../../../src/runtime/system.ts";
-import type { RowDatabase, RowTransaction } from "../../../src/stores/sql/row-database.ts";
+import type {
+  RowDatabase,
+  RowsRead,
+  RowTransaction,
+} from "../../../src/stores/sql/row-database.ts";
 import { SqlStore } from "../../../src/stores/sql/sql-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
@@ -41,13 +45,17 @@ class ManualDatabase implements RowDatabase {
 
   /** Runs the work of a transaction on other rows than it will find later, and writes nothing. */
   rollBack({ work }: RowTransaction): void {
-    work(new Map(), this.clock.now());
+    work(this.#read(new Map()));
+  }
+
+  #read(stored: RowsRead["stored"]): RowsRead {
+    return { stored, now: this.clock.now(), skipped: new Set(), holders: new Map() };
   }
 
   commit({ names, locked, work, isOver }: RowTransaction): void {
     if (isOver) return;
     const rows = new Map([...this.#rows].filter(([name]) => names.includes(name)));
-    for (const { name, text } of work(rows, this.clock.now()).changes) {
+    for (const { name, text } of work(this.#read(rows)).changes) {
       assert.ok(locked.includes(name), `${name} is written without a lock`);
       this.#rows.set(name, text);
     }
@@ -208,7 +216,7 @@ test("sweeps keep up with new rows, even if each transaction adds only one", asy
     name: "the database",
     timeoutMs: TIMEOUT_MS,
     transact({ work }): undefined {
-      swept += work(new Map(), now).sweep;
+      swept += work({ stored: new Map(), now, skipped: new Set(), holders: new Map() }).sweep;
     },
   });
   for (let rows = 1; rows <= 600; rows += 1) {

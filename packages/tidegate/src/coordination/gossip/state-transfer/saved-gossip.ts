@@ -5,13 +5,14 @@
 // versions from which the real peers can continue. saved-lines.ts has the format, and loads it. If the store changes
 // in a way that the registers do not show, a snapshot of all keys begins a new file; save-progress.ts detects that.
 //
-// Request ids and reservations are not part of gossip. `SavedStore` saves them as JSON rows between these lines.
+// Request ids and reservations are not part of gossip. `StoreSaver` saves them as JSON rows between these lines.
 
 import type { SteadyClock } from "../../../ports/clock.ts";
 import type { SavedLines } from "../../../ports/gossip-context.ts";
 import type { Command } from "../../../ports/store.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
-import { SavedStore } from "../../../stores/rows/saved-store.ts";
+import { RowReader } from "../../../stores/rows/row-reader.ts";
+import { StoreSaver } from "../../../stores/rows/store-saver.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
 import type { Replica } from "../replication/replica.ts";
@@ -61,7 +62,7 @@ interface SaveGoal {
 export class SavedGossip implements SavedLines {
   readonly #context: NodeContext;
   readonly #options: SavedGossipOptions;
-  readonly #rows: SavedStore;
+  readonly #rows: StoreSaver;
   readonly #bytes = new ByteWriter();
   readonly #progress: SaveProgress;
   #nextSequence = 0;
@@ -69,7 +70,7 @@ export class SavedGossip implements SavedLines {
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
     this.#options = options;
-    this.#rows = new SavedStore({ clock: options.clock }, context.store);
+    this.#rows = new StoreSaver(context.store, options.clock, { savesKeys: false, savesExpired: false });
     this.#progress = new SaveProgress(options.replica, options.stateTransfer);
   }
 
@@ -85,7 +86,7 @@ export class SavedGossip implements SavedLines {
     const messageFault = loadLines(messages, this.#context, replica);
     replica.enterPhase("loaded");
 
-    const rowReader = this.#rows.reader();
+    const rowReader = new RowReader(this.#context.store);
     const rowFault = tryEach(rows, (row) => rowReader.read(row));
 
     const fault = messageFault ?? rowFault;
@@ -108,7 +109,7 @@ export class SavedGossip implements SavedLines {
     // A take without a record changes only counts, and the registers cover those.
     const changesOnlyCounts = command.kind === "take" && !command.record;
     if (!changesOnlyCounts) {
-      this.#rows.recordCommand(command);
+      this.#rows.markCommand(command);
     }
   }
 
