@@ -70,7 +70,10 @@ export class SavedGossip implements SavedLines {
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
     this.#options = options;
-    this.#rows = new StoreSaver(context.store, options.clock, { savesKeys: false, savesExpired: false });
+    this.#rows = new StoreSaver(context.store, options.clock, {
+      savesKeys: false,
+      savesExpired: false,
+    });
     this.#progress = new SaveProgress(options.replica, options.stateTransfer);
   }
 
