@@ -151,7 +151,8 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   await see(page.locator("header"), "shop-staging");
   for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
   await visit(page, "key?policy=api&key=eve");
-  await page.getByRole("img", { name: "Limit “burst”, burst + refill 11" }).waitFor();
+  // A step of ten seconds refills a sixth of a unit.
+  await page.getByRole("img", { name: "“burst”, burst + refill 10, Sustained rate" }).waitFor();
   await shoot(page, "key");
   await press(page, "Override limits");
   await page.getByLabel("Capacity").fill("50");
