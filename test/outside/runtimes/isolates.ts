@@ -8,6 +8,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { read } from "../../tidy/repository-files.ts";
 import { bin, project, run } from "./project.ts";
+import { watchServer } from "./server-log.ts";
 
 export const wrangler = JSON.parse(read("examples/cloudflare/wrangler.json"));
 const [{ name: BINDING, class_name: CLASS }] = wrangler.durable_objects.bindings;
@@ -47,13 +48,14 @@ export async function serveIsolates(file: string, count: number, flags = "") {
   async function start(): Promise<void> {
     child = spawn(bin("workerd"), ["serve", `${name}.capnp`], {
       cwd: project,
-      stdio: ["ignore", "ignore", "inherit"],
+      stdio: ["ignore", "ignore", "pipe"],
     });
     running.add(child);
-    await eventually(
+    const started = eventually(
       () => fetch(urls[0]!, { headers: { "cf-connecting-ip": "192.0.2.0" } }),
       20_000,
     );
+    await watchServer(child, started);
   }
   /** `start` finds the data of the objects again. */
   async function kill(): Promise<void> {

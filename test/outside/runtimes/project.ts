@@ -9,6 +9,7 @@ import { freePort } from "tidegate-test-support/free-port";
 import { packPackages, userEnvironment } from "tidegate-test-support/packed";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
+import { watchServer } from "./server-log.ts";
 
 export const BUN = "bun@1.5.0";
 export const WORKERD = ["workerd@1.20261211.1", "esbuild@0.28.2"];
@@ -46,7 +47,7 @@ export async function serve(scope: Scope, program: string, args: (port: number) 
   const child = spawn(program, args(port), {
     cwd: project,
     env,
-    stdio: ["ignore", "ignore", "inherit"],
+    stdio: ["ignore", "ignore", "pipe"],
   });
   // After SIGKILL, the processes that wrangler has started would stay.
   scope.onTestFinished(() => {
@@ -55,7 +56,8 @@ export async function serve(scope: Scope, program: string, args: (port: number) 
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
     fetch(url + path, { headers: { "cf-connecting-ip": address } });
-  await eventually(() => get("/source", "192.0.2.0"));
+  const started = eventually(() => get("/source", "192.0.2.0"));
+  await watchServer(child, started);
   return Object.assign(get, { url });
 }
 
