@@ -19,7 +19,8 @@ const POLL_MS = 50;
  * Runs Node in the repository, and resolves with its exit code. After a signal, or if npm is killed, it ends this
  * process too.
  * @param timeoutMs ends a step that hangs, with the code 1.
- * @param isLauncher whether the step calls this function itself. It then needs more time to clean up.
+ * @param isLauncher whether the step calls this function itself. It then ends its own step in time, and is never
+ * killed, because removing the temporary folder of a long run may take a minute.
  */
 export async function runNode(args, env, { timeoutMs, isLauncher = false } = {}) {
   // In a process group of its own, the step can be ended together with all servers that it has started.
@@ -33,7 +34,7 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
   let received;
   const stop = (signal) => {
     signalGroup(child, signal);
-    setTimeout(() => signalGroup(child, "SIGKILL"), isLauncher ? 4 * GRACE_MS : GRACE_MS).unref();
+    if (!isLauncher) setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS).unref();
   };
   const onSignal = (signal) => {
     received = signal;
