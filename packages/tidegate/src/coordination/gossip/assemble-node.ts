@@ -67,7 +67,9 @@ export function assembleNode(options: GossipingOptions): GossipNode {
   let saved: SavedGossip | undefined;
   if (options.save !== undefined) {
     saved = new SavedGossip(context, { replica, states, stateTransfer, clock, warn });
-    saved.load(options.save(saved));
+    // `save` takes the writer of future lines, and returns the lines that were saved earlier.
+    const earlierLines = options.save(saved);
+    saved.load(earlierLines);
   }
 
   const joining = new Joining(context, {
@@ -111,27 +113,34 @@ type Counting = ReturnType<typeof assembleCounting>;
 
 /** Creates the parts that keep the counts. They depend on each other, so two callbacks refer to later parts. */
 function assembleCounting(options: GossipingOptions) {
-  const { gossip, instance, region, telemetry } = options;
+  const { gossip, telemetry } = options;
 
   const context: NodeContext = createContext(options, (key) => policies.update(key));
   const usage = new RemoteUsage(context, telemetry);
   const policies = new KeyPolicies(context, options);
 
-  // A digest leaves out nodes with the version 0. So start at 1, and the peers find this node before its first write.
-  const ownNode = new NodeState(instance, { address: gossip.transport.address, region });
-  ownNode.bumpVersion();
+  const ownNode = createOwnNode(options);
   const replica: Replica = new Replica(ownNode, context.keys, (register, previous) => {
     const cutChange = resets.applyWrite(register, previous);
     return usage.add(register, previous, cutChange);
   });
   replica.enterPhase("empty");
 
-  const maxKeys = Math.floor((MESSAGES_PER_ROUND * gossip.maxMessageBytes) / MIN_BYTES_PER_KEY);
-  const publisher = new Publisher(context, ownNode, maxKeys);
+  const maxKeysPerRound = Math.floor(
+    (MESSAGES_PER_ROUND * gossip.maxMessageBytes) / MIN_BYTES_PER_KEY,
+  );
+  const publisher = new Publisher(context, ownNode, maxKeysPerRound);
   const compactor = new Compactor(context, replica);
   const resets = new Resets(context, { replica, publisher, compactor });
 
   return { context, policies, usage, replica, publisher, compactor, resets };
+}
+
+/** Messages list only nodes with a version above 0. So start at 1, and peers find this node before its first write. */
+function createOwnNode({ gossip, instance, region }: GossipingOptions): NodeState {
+  const node = new NodeState(instance, { address: gossip.transport.address, region });
+  node.bumpVersion();
+  return node;
 }
 
 function createContext(options: GossipingOptions, policyOf: NodeContext["policyOf"]): NodeContext {
@@ -148,7 +157,7 @@ function createContext(options: GossipingOptions, policyOf: NodeContext["policyO
     steady: () => clock.steady(),
     intervalUs: 1_000 * gossip.intervalMs,
     horizonUs: spanUs(HORIZON, gossip.intervalMs),
-    overUs: spanUs(OVER_LIMIT, gossip.intervalMs),
+    overLimitUs: spanUs(OVER_LIMIT, gossip.intervalMs),
     retentionUs: spanUs(RETENTION, gossip.regionIntervalMs),
   };
 }

@@ -39,7 +39,7 @@ export interface ExchangesOptions {
   readonly isLeaving: () => boolean;
 }
 
-/** The list of deltas ends with a marker of this size. */
+/** A message has a delta, a run of writes, for each node. Their list ends with a marker of this size. */
 const END_MARK_BYTES = 1;
 
 interface Outgoing {
@@ -57,7 +57,7 @@ export class Exchanges {
   readonly #options: ExchangesOptions;
   readonly #timestamps: Timestamps;
   /** The buffer of all outgoing messages. Each one is sent before the next is written. */
-  readonly #bytes = new ByteWriter();
+  readonly #buffer = new ByteWriter();
   readonly #departure = withResolvers<void>();
 
   constructor(context: NodeContext, options: ExchangesOptions) {
@@ -126,10 +126,10 @@ export class Exchanges {
   }
 
   /** Handles an ack or a push. */
-  #receiveAnswer(answer: ReceivedMessage, bytes: number, now: number): void {
+  #receiveAnswer(answer: ReceivedMessage, byteCount: number, now: number): void {
     const { peers, replica, isLeaving } = this.#options;
     const { header, roundTripUs } = answer;
-    this.requests.queue.recordAnswer(header.askedAddress, bytes);
+    this.requests.queue.recordAnswer(header.askedAddress, byteCount);
 
     const sender = replica.find(header.instance);
     if (sender !== undefined) {
@@ -137,7 +137,7 @@ export class Exchanges {
     }
 
     if (header.kind === "ack") {
-      this.requests.recordAck(header.askedAddress, { roundTripUs, bytes }, now);
+      this.requests.recordAck(header.askedAddress, { roundTripUs, bytes: byteCount }, now);
       if (isLeaving()) {
         this.#receiveAckWhileLeaving(answer);
       } else {
@@ -179,11 +179,12 @@ export class Exchanges {
     }
   }
 
+  /** Asks for the rest of an incomplete answer. A complete one counts towards joining, unless we must still copy. */
   #followUpOrFinish({ header, isComplete }: ReceivedMessage): void {
     const { replica, stateTransfer, joining } = this.#options;
     if (!isComplete) {
       this.requests.followUp(header.address);
-    } else if (!replica.catchUp.lacksCounts || stateTransfer.hasCompleted) {
+    } else if (!replica.catchUp.lacksCounts || stateTransfer.hasHadExactTransfer) {
       joining.recordComplete(header);
     }
   }
@@ -223,7 +224,8 @@ export class Exchanges {
     const writer = this.#startMessage({ kind: "push", to: header.address, answered: ack });
     const emptyLength = writer.bytes.length + END_MARK_BYTES;
     const { isComplete } = replica.deltaWriter.write(writer, versions, this.#filterFor(header));
-    if (writer.bytes.length > emptyLength) {
+    const hasDeltas = writer.bytes.length > emptyLength;
+    if (hasDeltas) {
       transport.send(header.address, writer.bytes);
     }
     return isComplete;
@@ -268,7 +270,7 @@ export class Exchanges {
       echo: answered?.header.timestamp ?? 0,
     };
     const { maxMessageBytes } = gossip;
-    const writer = new MessageWriter(this.#bytes, header, now, maxMessageBytes, answered?.digest);
+    const writer = new MessageWriter(this.#buffer, header, now, maxMessageBytes, answered?.digest);
     writer.digest(kind === "push" ? [] : replica.listed());
     return writer;
   }

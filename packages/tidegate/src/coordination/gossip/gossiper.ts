@@ -17,7 +17,7 @@ export interface GossiperOptions extends Omit<ExchangesOptions, "isLeaving"> {
 }
 
 /** Only this many nodes of a region, its bridges, exchange counts with other regions. */
-const BRIDGES = 2;
+const BRIDGES_PER_REGION = 2;
 
 /** The number of unreachable peers that a joining node asks in each round. Afterwards it asks one. */
 const MAX_PROBES_WHILE_JOINING = 16;
@@ -35,7 +35,7 @@ export class Gossiper {
   readonly #options: GossiperOptions;
   readonly #exchanges: Exchanges;
   readonly #requests: Requests;
-  readonly #updates: TriggeredUpdates;
+  readonly #earlyUpdates: TriggeredUpdates;
   #phase: Phase = "opening";
   #cancelNextRound: (() => void) | undefined;
   #nextFarExchangeAt = Number.NEGATIVE_INFINITY;
@@ -45,10 +45,10 @@ export class Gossiper {
     this.#options = options;
     this.#exchanges = new Exchanges(context, { ...options, isLeaving: () => this.#isStopping() });
     this.#requests = this.#exchanges.requests;
-    this.#updates = new TriggeredUpdates(context, {
+    this.#earlyUpdates = new TriggeredUpdates(context, {
       timer: options.timer,
       publisher: options.publisher,
-      exchange: (max) => this.#askIdlePeers(max),
+      exchange: (max) => this.#askNearPeersNow(max),
     });
   }
 
@@ -82,7 +82,7 @@ export class Gossiper {
 
     this.#cancelNextRound?.();
     this.#requests.queue.stop();
-    this.#updates.stop();
+    this.#earlyUpdates.stop();
     this.#phase = "leaving";
     await this.#leave();
 
@@ -94,7 +94,7 @@ export class Gossiper {
   /** Sends the new units of a key to near peers, without waiting for the next round. */
   reportEarly(key: ActiveKey): void {
     if (this.#phase === "open") {
-      this.#updates.add(key);
+      this.#earlyUpdates.add(key);
     }
   }
 
@@ -143,7 +143,7 @@ export class Gossiper {
     this.#nextFarExchangeAt = now + 1_000 * gossip.regionIntervalMs;
 
     // All nodes of a region sort their ids in the same way, so they agree on the bridges.
-    const isBridge = peers.nearInstances().indexOf(replica.own.instance) < BRIDGES;
+    const isBridge = peers.nearInstances().indexOf(replica.own.instance) < BRIDGES_PER_REGION;
     if (!isBridge) return near;
 
     // Far peers go first: a round may end before its last requests, and near ones are asked again in the next round.
@@ -164,20 +164,20 @@ export class Gossiper {
     // A slow peer in another region might not be asked again otherwise.
     const slow = hasJoined ? [] : this.#chooseRandom(joining.slowPeers, 1);
     // An address of this node may belong to another one by now.
-    const own = peers.startOwnAddressChecks(now);
+    const ownToRecheck = peers.takeOwnAddressesToCheck(now);
 
-    for (const address of new Set([...unreachable, ...slow, ...transferSource, ...own])) {
+    for (const address of new Set([...unreachable, ...slow, ...transferSource, ...ownToRecheck])) {
       this.#requests.probe(address);
     }
   }
 
   /** Starts up to `max` exchanges between two rounds, and returns their number. */
-  #askIdlePeers(max: number): number {
+  #askNearPeersNow(max: number): number {
     // A peer that we have just asked gets the new counts in the push that follows its answer, unless it declines that.
     const near = this.#options.peers.near();
-    const idle = near.filter((address) => !this.#requests.isWaitingFor(address));
+    const notYetAsked = near.filter((address) => !this.#requests.isWaitingFor(address));
 
-    const chosen = this.#chooseRandom(idle, max);
+    const chosen = this.#chooseRandom(notYetAsked, max);
     this.#requests.queue.add(chosen);
     return chosen.length;
   }
@@ -218,6 +218,7 @@ export class Gossiper {
     while (chosen.length < count && rest.length > 0) {
       const index = Math.floor(this.#context.random.next() * rest.length);
       chosen.push(rest[index]!);
+      // The first address fills the gap.
       rest[index] = rest[0]!;
       rest.shift();
     }

@@ -45,7 +45,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     basePolicyOf: () => policy,
     intervalUs: 100_000,
     horizonUs: 500_000,
-    overUs: 1_000_000,
+    overLimitUs: 1_000_000,
     retentionUs: 30_000_000,
   };
   let others = 0;

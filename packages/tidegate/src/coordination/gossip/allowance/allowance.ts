@@ -19,6 +19,9 @@ import { thinOut } from "./thinning.ts";
 /** The fraction of a key's remaining units that all nodes together may spend before they report. */
 const UNREPORTED_FRACTION = 0.5;
 
+/** The wait of a request that gossip does not deny. The store then decides it. */
+const NO_WAIT = 0;
+
 export class Allowance {
   readonly #context: NodeContext;
   readonly #reportEarly: (key: ActiveKey) => void;
@@ -31,31 +34,32 @@ export class Allowance {
   }
 
   /**
-   * Records a request as demand for its key, and screens it.
+   * Adds a request to the demand for its key, the rate of its requests, and finds out whether gossip denies it.
    * @returns 0 if the store is to decide the request. Otherwise it is denied, for this many microseconds.
    */
   screen(key: ActiveKey, policy: Policy, cost: number, now: number): number {
-    const { store, intervalUs, overUs } = this.#context;
+    const { store, intervalUs, overLimitUs } = this.#context;
     const available = this.#buffer;
     store.measureAvailability(policy, key.counted, intervalUs, available);
 
     // The store will deny a cost that is too large. If the key still has units, that request does not count as demand,
     // because it must not thin out the smaller requests that fit.
     const fitsStore = cost <= available.remaining;
-    if (!fitsStore && available.remaining > 0) return 0;
+    if (!fitsStore && available.remaining > 0) return NO_WAIT;
 
     key.demand.add(cost);
+    // All requests pass, unless `thinOut()` lowers this.
     key.fraction = 1;
 
-    const waitUs = fitsStore ? this.#applyRules(key, policy, cost, now, available) : 0;
+    const waitUs = fitsStore ? this.#shareThinOrReport(key, policy, cost, now, available) : NO_WAIT;
     if (!fitsStore || waitUs > 0) {
-      key.markOverLimit(now + overUs);
+      key.markOverLimit(now + overLimitUs);
     }
     return waitUs;
   }
 
-  /** Screens a request that the store would allow. Returns 0, or the wait of its denial. */
-  #applyRules(
+  /** Screens a request that the store would allow. Returns NO_WAIT or the wait of a denial. May lower `available`. */
+  #shareThinOrReport(
     key: ActiveKey,
     policy: Policy,
     cost: number,
@@ -66,7 +70,7 @@ export class Allowance {
     const shares = advanceShares(this.#context, key.counted, policy);
     if (shares !== undefined) {
       const waitUs = this.#waitForShares(shares, policy, cost);
-      if (waitUs !== 0) return waitUs;
+      if (waitUs !== NO_WAIT) return waitUs;
       lowerToShares(available, shares);
     }
 
@@ -77,27 +81,27 @@ export class Allowance {
     if (key.unpublished + cost > this.#maxUnreported(policy, available)) {
       this.#reportEarly(key);
     }
-    return 0;
+    return NO_WAIT;
   }
 
   /** Returns 0 if a cost fits this side's share of each limit, or else a wait in microseconds. */
   #waitForShares(shares: readonly Share[], policy: Policy, cost: number): number {
-    const { intervalUs, overUs } = this.#context;
+    const { intervalUs, overLimitUs } = this.#context;
 
     let waitUs = 0;
     for (const [index, share] of shares.entries()) {
       // An unused share allows one request of any cost, as with `onStoreFailure: share`.
-      const fullShare = share.part * policy.limits[index]!.limit;
+      const fullShare = share.fractionOfNodes * policy.limits[index]!.limit;
       const missing = Math.min(cost, fullShare) - share.left;
       if (missing > 0) {
-        const untilRefilledUs = (missing * intervalUs) / share.refill;
+        const untilRefilledUs = (missing * intervalUs) / share.refillPerRound;
         const untilWindowEndsUs = share.until - share.at;
         waitUs = Math.max(waitUs, Math.min(untilRefilledUs, untilWindowEndsUs));
       }
     }
 
     // The partition may heal at any moment, so the wait is never long.
-    return Math.ceil(Math.min(waitUs, overUs));
+    return Math.ceil(Math.min(waitUs, overLimitUs));
   }
 
   /** Returns how many units this node may spend without an early report: 10, if 100 are left and there are 5 nodes. */
@@ -116,7 +120,7 @@ export class Allowance {
 /** Lowers the units that a key has left, and its refill, to the shares of this side of a partition. */
 function lowerToShares(available: Availability, shares: readonly Share[]): void {
   // All limits of a policy are divided by the same fraction.
-  available.refill *= shares[0]!.part;
+  available.refill *= shares[0]!.fractionOfNodes;
   for (const share of shares) {
     available.remaining = Math.min(available.remaining, share.left);
   }

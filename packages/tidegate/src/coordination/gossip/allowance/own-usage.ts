@@ -20,8 +20,8 @@ export class OwnUsage {
   readonly #context: NodeContext;
   readonly #policies: KeyPolicies;
   readonly #telemetry: InternalTelemetry | undefined;
-  /** The parts that the hook ignores while `runTake()` runs. */
-  #unreported: readonly Part[] = [];
+  /** Set while `runTake()` runs. Units on credit are never published, so the hook ignores these parts. */
+  #partsOnCredit: readonly Part[] = [];
 
   constructor(
     context: NodeContext,
@@ -66,17 +66,17 @@ export class OwnUsage {
     return decision;
   }
 
-  /** Lets the store decide a take, and counts the units of all its parts except the `unreported` ones. */
-  runTake(command: TakeCommand, unreported: readonly Part[]): Outcome {
-    this.#unreported = unreported;
+  /** Lets the store decide a take, and counts the units of all its parts except those on credit. */
+  runTake(command: TakeCommand, partsOnCredit: readonly Part[]): Outcome {
+    this.#partsOnCredit = partsOnCredit;
     const outcome = this.#context.store.run(command);
-    this.#unreported = [];
+    this.#partsOnCredit = [];
     return outcome;
   }
 
   /** @param units below 0 for a refund. */
   #onCharge(policy: Policy, name: string, units: number): void {
-    if (this.#unreported.some((part) => part.policy === policy && part.key === name)) return;
+    if (this.#partsOnCredit.some((part) => part.policy === policy && part.key === name)) return;
     const context = this.#context;
 
     // Not this.activate(), which may evict keys: the store is in the middle of a command.
@@ -87,7 +87,8 @@ export class OwnUsage {
     key.spend(units);
 
     if (units < 0) {
-      // Refunded units are no demand. If only a fraction of the requests passed, the rest would have returned as much.
+      // Refunded units are no demand. If only a third of the requests passed, the denied ones would have been refunded
+      // too, so the demand falls by three times the refund.
       key.demand.add(units / key.fraction);
     }
     clampWindows(key);

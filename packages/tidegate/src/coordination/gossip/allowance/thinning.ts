@@ -19,10 +19,12 @@ import { type NodeContext, sharesCount } from "../counts/node-context.ts";
  * The demand is only an estimate, so the nodes aim at a reserve of one round's refill above empty. Otherwise the
  * emptiest node would miss most of its turns. The reserve is at most this fraction of a bucket.
  */
-const MAX_RESERVE = 0.1;
+const MAX_RESERVE_FRACTION = 0.1;
 
 /** A node with units passes at least this fraction of the refill, so that a peer's debt cannot stop the whole key. */
-const MIN_SUPPLY = 0.5;
+const MIN_REFILL_FRACTION = 0.5;
+
+const US_PER_SECOND = 1_000_000;
 
 interface KeyRequest {
   readonly key: ActiveKey;
@@ -40,7 +42,7 @@ export function thinOut(
 ): number {
   const { key, cost, now } = request;
   const ownPerSecond = key.demand.latest(context.horizonUs);
-  const fraction = findFraction(context, request, available, ownPerSecond);
+  const fraction = findPassingFraction(context, request, available, ownPerSecond);
   key.fraction = fraction;
 
   // Requests pass evenly: at 1/3, every third one. The start is random, or all nodes would pass theirs at once.
@@ -57,14 +59,14 @@ export function thinOut(
 
   // At 10 passing units a second, half a turn for a cost of 1 takes 50 ms.
   const passingPerSecond = fraction * ownPerSecond;
-  const untilTurnUs = (1_000_000 * (1 - key.turn) * cost) / passingPerSecond;
-  const waitUs = Math.ceil(Math.min(untilTurnUs, context.overUs));
+  const untilTurnUs = (US_PER_SECOND * (1 - key.turn) * cost) / passingPerSecond;
+  const waitUs = Math.ceil(Math.min(untilTurnUs, context.overLimitUs));
   key.retryAt = now + waitUs;
   return waitUs;
 }
 
 /** Returns supply ÷ demand, at most 1. */
-function findFraction(
+function findPassingFraction(
   context: NodeContext,
   request: KeyRequest,
   available: Availability,
@@ -87,16 +89,16 @@ function findFraction(
   // If only this node gets requests, its count is exact, and the store can decide them all.
   if (peersPerSecond === 0) return 1;
 
-  // The supply is the refill, plus the remaining units spread over `overUs`: the "next second" of the example.
+  // The supply is the refill, plus the remaining units spread over `overLimitUs`: the "next second" of the example.
   const refillPerUs = available.refill / context.intervalUs;
   // A fixed window has no refill, and its last units would go unused without this minimum.
-  const minPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
+  const minForWindowsPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
   const supplyPerUs = Math.max(
-    refillPerUs + remaining / context.overUs,
-    MIN_SUPPLY * refillPerUs,
-    minPerUs,
+    refillPerUs + remaining / context.overLimitUs,
+    MIN_REFILL_FRACTION * refillPerUs,
+    minForWindowsPerUs,
   );
-  return Math.min((1_000_000 * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
+  return Math.min((US_PER_SECOND * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
 }
 
 /** Returns the units per second that a peer is asked for; 0 if it is gone, or does not share our count. */
@@ -119,7 +121,7 @@ function remainingOnPeer(
     const limit = policy.limits[index]!;
     if (isWindow(limit)) continue;
 
-    const reserve = Math.min(refillPerRound, MAX_RESERVE * limit.limit);
+    const reserve = Math.min(refillPerRound, MAX_RESERVE_FRACTION * limit.limit);
     remaining = Math.min(remaining, limit.limit - register.usedAt(policy, index, now) - reserve);
   }
   return remaining;

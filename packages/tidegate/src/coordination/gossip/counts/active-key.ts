@@ -44,12 +44,14 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
   #roundsWaited = 0;
   #silentSince: number | undefined;
 
-  #overUntil = Number.NEGATIVE_INFINITY;
+  #overLimitUntil = Number.NEGATIVE_INFINITY;
+
+  // The state of thinning (allowance/thinning.ts), which is written there and by `Allowance`.
   /** While the key is over its limit, only this fraction of its requests passes. It is 1 otherwise. */
   fraction = 1;
-  /** Each such request adds its `fraction` here, and one passes whenever the sum reaches 1. Undefined at first. */
+  /** Each such request adds its `fraction` here, and one passes whenever the sum reaches 1. Starts at random. */
   turn: number | undefined;
-  /** When the last request that missed its turn was asked to retry. */
+  /** The time at which the last request that missed its turn may retry. Infinity if none is waiting. */
   retryAt = Number.POSITIVE_INFINITY;
 
   #forgivenUnits = 0;
@@ -95,15 +97,15 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
 
   /** A key counts as over its limit for a while after each denial, here or on a peer. */
   isOverLimit(now: number): boolean {
-    return now < this.#overUntil;
+    return now < this.#overLimitUntil;
   }
 
   markOverLimit(until: number): void {
-    this.#overUntil = until;
+    this.#overLimitUntil = until;
   }
 
   clearOverLimit(): void {
-    this.#overUntil = Number.NEGATIVE_INFINITY;
+    this.#overLimitUntil = Number.NEGATIVE_INFINITY;
   }
 
   get hasForgivenUnits(): boolean {
@@ -129,7 +131,7 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
     this.#forgivenFrom = undefined;
   }
 
-  /** After a reset, the forgiven units must never count again. `takeForgiven()` then returns 0 of them. */
+  /** For a reset. Unlike `forgetForgiven()`, it keeps the register, so `takeForgiven()` returns an entry of 0 units. */
   cancelForgiven(): void {
     this.#forgivenUnits = 0;
   }

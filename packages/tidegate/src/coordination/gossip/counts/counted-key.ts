@@ -29,7 +29,7 @@ export class CountedKey {
   // Written by `KeyPolicies`.
   /** The policy with the limits of this key; undefined if that policy does not use gossip on this node. */
   policy: Policy | undefined;
-  /** The generation of the limiter's policies for which `policy` is valid. */
+  /** The limiter counts the changes of its policies. `policy` is valid while that count has this value. */
   generation = NO_GENERATION;
 
   // Written by `CountedKeys`, which accounts for their memory.
@@ -40,7 +40,7 @@ export class CountedKey {
   active: ActiveKey | undefined;
   /** The units that all resets of the key have cleared. */
   cleared: Cut | undefined;
-  /** Only a bucket that several nodes spend, or a key during a partition, needs them. */
+  /** Created on demand: for a bucket that several nodes spend, and for any key during a network partition. */
   estimates: KeyEstimates | undefined;
 
   #resetAt: number | undefined;
@@ -57,7 +57,7 @@ export class CountedKey {
     return this.#resetAt;
   }
 
-  /** Units allowed on this node since units of a peer last arrived. The twin lacks them. */
+  /** Units allowed on this node since units of a peer last arrived. The key's `Twin` does not include them. */
   get spentHere(): number {
     return this.#spentHere;
   }
@@ -138,12 +138,12 @@ export interface Twin {
 
 /** The part of one limit that this side of a partition may spend. Times are by the wall clock. */
 export interface Share {
-  /** The fraction of all nodes that is on this side. */
-  readonly part: number;
+  /** With 2 of 5 nodes on this side, it is 0.4. */
+  readonly fractionOfNodes: number;
   /** The units that remain of the share. */
   left: number;
   /** The units that the share regains in one round of gossip. */
-  readonly refill: number;
+  readonly refillPerRound: number;
   /** The refill up to this time is included in `left`. */
   readonly at: number;
   /** The end of the limit's window, when the share is divided anew. Infinity for a bucket. */

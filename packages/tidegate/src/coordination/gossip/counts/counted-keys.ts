@@ -23,7 +23,8 @@ const WINDOW_BYTES = 72;
 const CUT_BYTES = 200;
 const CUT_ENTRY_BYTES = 120;
 
-/** A "fill" is a fraction of the memory budget. Records may grow until the total use reaches this one. */
+// A "fill" is a fraction of the memory budget.
+/** The records may grow until they and the store together reach this fill. */
 const MAX_TOTAL_FILL = 0.95;
 /** Even if the store has taken all memory, the records may grow to this fill. */
 const GUARANTEED_FILL = 0.5;
@@ -138,7 +139,7 @@ export class CountedKeys {
     register.windows = windows;
   }
 
-  /** Gives a register a new reset, and adds the units that it clears to those of the key. */
+  /** Gives a register a new reset, and merges its cut (the totals that it clears) into that of the key. */
   setReset(register: Register, reset: Reset): void {
     const { key } = register;
     const bytesBefore = measureCut(register.reset?.cut) + measureCut(key.cleared);
@@ -183,20 +184,21 @@ export class CountedKeys {
 
   /** Whether an active key must be evicted before another one is added. */
   get isFull(): boolean {
-    return this.#allowedGrowth <= 0 && this.#activeFill > RESERVED_ACTIVE_FILL;
+    return this.#spareFill <= 0 && this.#activeFill > RESERVED_ACTIVE_FILL;
   }
 
   /** How many more keys with one register would fit, if active keys were evicted to make room. */
   get roomForKeys(): number {
-    const availableFill = this.#allowedGrowth + this.#activeFill - RESERVED_ACTIVE_FILL;
-    return (availableFill * this.#maxBytes) / (KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES);
+    const fillAfterEvictions = this.#spareFill + this.#activeFill - RESERVED_ACTIVE_FILL;
+    const bytesPerKey = KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES;
+    return (fillAfterEvictions * this.#maxBytes) / bytesPerKey;
   }
 
   /**
    * The fraction of the budget by which the records may still grow. If they take 20 % and the store 30 %, it is 45 %.
    * If the store takes 80 %, it is still 30 %, and the store must evict keys.
    */
-  get #allowedGrowth(): number {
+  get #spareFill(): number {
     return Math.max(MAX_TOTAL_FILL - this.fillWithStore, GUARANTEED_FILL - this.recordsFill);
   }
 

@@ -26,8 +26,8 @@ export interface KeySlot {
 export class CountingStore extends InMemory {
   /** Reads and replaces the whole state of a key, to copy it between nodes or to a file. */
   readonly counts: KeyCounts;
-  /** The numbers of `#unusedState()`, which saves an allocation. */
-  readonly #unusedNumbers = new Float64Array(MAX_WIDTH);
+  /** The numbers of `#emptyState()`, which saves an allocation. */
+  readonly #zeroNumbers = new Float64Array(MAX_WIDTH);
 
   constructor(options: InMemoryOptions = {}) {
     super(options);
@@ -35,7 +35,7 @@ export class CountingStore extends InMemory {
   }
 
   /**
-   * Charges units of other nodes, and returns how many of them exceeded the largest debt.
+   * Charges units of other nodes, and returns how many of them were dropped because a limit's debt is bounded.
    * @param now the store's time. Pass it to read the clock once for many calls.
    */
   addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = this.now()): number {
@@ -46,12 +46,12 @@ export class CountingStore extends InMemory {
     return addRemoteUnits(policy.limits, state, units);
   }
 
-  /** Returns a denial that lasts for `waitUs` microseconds, or for as long as the limits deny if that is longer. */
-  deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
-    const state = this.#findOrUnused(policy, key);
-    const wait = Math.max(peek(policy.limits, state, cost), waitUs);
-    const held = this.commands.steps.ledgers.heldFor({ policy, key: key.name }, wait, state.now);
-    return createHinted(policy, key.name, state, { cost, waitUs: wait, source: "local" }, held);
+  /** Returns a denial that lasts for `minWaitUs` microseconds, or for as long as the limits deny if that is longer. */
+  deny(policy: Policy, key: KeySlot, cost: number, minWaitUs: number): Decision {
+    const state = this.#findOrEmpty(policy, key);
+    const waitUs = Math.max(peek(policy.limits, state, cost), minWaitUs);
+    const held = this.commands.steps.ledgers.heldFor({ policy, key: key.name }, waitUs, state.now);
+    return createHinted(policy, key.name, state, { cost, waitUs, source: "local" }, held);
   }
 
   /** Returns the state of a key, advanced to the present; undefined if the key is unused. */
@@ -71,12 +71,12 @@ export class CountingStore extends InMemory {
     into: Availability,
     onlyIndex?: number,
   ): void {
-    measureAvailability(policy.limits, this.#findOrUnused(policy, key), spanUs, into, onlyIndex);
+    measureAvailability(policy.limits, this.#findOrEmpty(policy, key), spanUs, into, onlyIndex);
   }
 
-  #findOrUnused(policy: Policy, key: KeySlot): State {
+  #findOrEmpty(policy: Policy, key: KeySlot): State {
     const now = this.now();
-    return this.#find(policy, key, now) ?? this.#unusedState(now);
+    return this.#find(policy, key, now) ?? this.#emptyState(now);
   }
 
   /** Looks in the key's last known slot first, and updates that slot. */
@@ -88,18 +88,18 @@ export class CountingStore extends InMemory {
 
     key.slot = slot;
     key.name = table.keys[slot] as string;
-    // In a mixed table, the state may have been written under other limits. If so, convert it.
+    // A table is "mixed" if its keys were written under different limits. This one may need converting to ours.
     if (table.isMixed) table.convert(slot, policy.limits, now);
     return table.stateOf(slot, now);
   }
 
   #add(policy: Policy, key: KeySlot, now: number): State {
-    key.slot = this.keys.add(policy, key.name, this.#unusedState(now)).slot;
+    key.slot = this.keys.add(policy, key.name, this.#emptyState(now)).slot;
     return this.keys.tableOf(policy).stateOf(key.slot, now);
   }
 
-  /** The result is valid until the next call. */
-  #unusedState(now: number): State {
-    return createState(this.#unusedNumbers.fill(0), now);
+  /** Returns the state of a key that has no count. It is valid until the next call. */
+  #emptyState(now: number): State {
+    return createState(this.#zeroNumbers.fill(0), now);
   }
 }

@@ -45,11 +45,9 @@ export function unitsAfter(cut: Cut | undefined, instance: string, total: Total)
   const writerCut = cut?.get(instance);
   if (writerCut === undefined) return total.units;
 
-  const cleared = writerCut.totals.find(({ id }) => id === total.id);
-  if (cleared === undefined) {
-    const isClearedInFull = total.id <= writerCut.version;
-    return isClearedInFull ? 0 : total.units;
-  }
+  const cleared = findCleared(writerCut, total.id);
+  if (cleared === "all") return 0;
+  if (cleared === "nothing") return total.units;
 
   const isAfterCut = total.version > cleared.version;
   return isAfterCut ? total.units - cleared.units : 0;
@@ -80,9 +78,16 @@ function mergeWriterCuts(first: WriterCut, second: WriterCut): WriterCut {
 
 /** Returns the version up to which the writes of a register are cleared. */
 function clearedUpTo(writerCut: WriterCut, id: number): number {
-  const total = writerCut.totals.find((total) => total.id === id);
-  if (total !== undefined) return total.version;
+  const cleared = findCleared(writerCut, id);
+  if (cleared === "all") return Number.POSITIVE_INFINITY;
+  return cleared === "nothing" ? 0 : cleared.version;
+}
 
-  const isClearedInFull = id <= writerCut.version;
-  return isClearedInFull ? Number.POSITIVE_INFINITY : 0;
+/** Returns how much of a register is cleared: its units up to a total, all of them, or nothing. */
+function findCleared(writerCut: WriterCut, id: number): Total | "all" | "nothing" {
+  const total = writerCut.totals.find((total) => total.id === id);
+  if (total !== undefined) return total;
+
+  const isOlderThanCut = id <= writerCut.version;
+  return isOlderThanCut ? "all" : "nothing";
 }

@@ -24,11 +24,11 @@ export interface KeyCount {
 const UNKNOWN_SLOT = 0;
 
 export class KeyCounts {
-  readonly #keys: InMemory["keys"];
+  readonly #keySpace: InMemory["keys"];
   #lastPolicy = storedPolicy("", []);
 
   constructor(keys: InMemory["keys"]) {
-    this.#keys = keys;
+    this.#keySpace = keys;
   }
 
   /** Whether the key has a slot in the store. Its state may have expired. */
@@ -52,9 +52,9 @@ export class KeyCounts {
     return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
   }
 
-  /** Replaces the state of a key. If there is no room for it, raises the count that it shares with other keys. */
+  /** Replaces the state of a key. In a full store, new keys share counts: such a count is only raised. */
   set(policy: string, key: string, count: KeyCount, now: number): void {
-    this.#keys.remove(this.#policyNamed(policy), key);
+    this.#keySpace.remove(this.#policyNamed(policy), key);
 
     const state = stateOfCount(count, now);
     advanceAll(count.limits, state);
@@ -62,17 +62,18 @@ export class KeyCounts {
       longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now;
     if (hasExpired) return;
 
-    const { table, slot } = this.#keys.add(this.#policyNamed(policy, count.limits), key, state);
+    const { table, slot } = this.#keySpace.add(this.#policyNamed(policy, count.limits), key, state);
     if (table.isShared(slot)) {
       raiseTo(count.limits, table.stateOf(slot, now), count);
     }
   }
 
+  /** Returns the table and the slot of a key. Tries `lastSlot` in the table that was used last, before it searches. */
   #locate(policy: string, key: string, lastSlot: number) {
-    const keys = this.#keys;
-    const table = keys.lastPolicy?.name === policy ? keys.lastTable : undefined;
+    const { lastPolicy, lastTable } = this.#keySpace;
+    const table = lastPolicy?.name === policy ? lastTable : undefined;
     if (table?.keys[lastSlot] === key) return { table, slot: lastSlot };
-    return keys.findAsStored(this.#policyNamed(policy), key);
+    return this.#keySpace.findAsStored(this.#policyNamed(policy), key);
   }
 
   /**
@@ -101,15 +102,15 @@ export function raiseTo(
   keyState: State,
   count: KeyCount,
 ): number {
-  let other = stateOfCount(count, keyState.now);
+  let offered = stateOfCount(count, keyState.now);
   if (!sameRules(count.limits, limits)) {
-    other = carryOver(count.limits, other, limits, { isPeek: true });
+    offered = carryOver(count.limits, offered, limits, { isPeek: true });
   }
   advanceAll(limits, keyState);
-  advanceAll(limits, other);
+  advanceAll(limits, offered);
 
   const differences = mapLimits(limits, keyState, (limit, state) => {
-    const { numbers, at } = stateOfLimit(limits, other, state.index);
+    const { numbers, at } = stateOfLimit(limits, offered, state.index);
     const difference = consumed(limit, { ...state, numbers, at }) - consumed(limit, state);
     if (difference > 0) {
       state.numbers.set(numbers.subarray(at, at + limit.width), state.at);

@@ -40,12 +40,12 @@ export class NodeState implements Writer {
   lowWatermark = 0;
   /** Writes up to this version may be missing from the log, because this node or a relay has compacted them. */
   loggedAfter = 0;
-  /** The version at which our copy has the last write of each register that it contains. */
+  /** Until `version` reaches this one, some registers of our copy may lack their last write. See the example above. */
   consistentFrom = 0;
 
   /** Our copy was complete at this time. Later writes may be missing. */
   asOf = Number.NEGATIVE_INFINITY;
-  /** The oldest `asOf` that the node has of its own peers. So it needs no write from before this time again. */
+  /** The node itself had the writes of all its peers up to this time, so it will not ask for older ones. */
   knownAsOf = Number.NEGATIVE_INFINITY;
   /** The `asOf` of an earlier run at the same address, if there was one. */
   startedAfter = Number.NEGATIVE_INFINITY;
@@ -74,7 +74,7 @@ export class NodeState implements Writer {
     this.version = Math.max(this.version, version);
   }
 
-  /** Call it with the marks of a sender. Writes that its copy lacks are missing in ours too. */
+  /** Call it with the values of a peer that sends us writes: those that its copy lacks are missing in ours too. */
   inheritGaps(loggedAfter: number, consistentFrom: number): void {
     this.loggedAfter = Math.max(this.loggedAfter, loggedAfter);
     this.consistentFrom = Math.max(this.consistentFrom, consistentFrom);

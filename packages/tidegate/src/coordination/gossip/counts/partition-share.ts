@@ -31,22 +31,23 @@ export function advanceShares(
     return undefined;
   }
 
-  const part = reachable / nodes;
+  const fractionOfNodes = reachable / nodes;
   const now = wall();
-  const whole = createAvailability();
+  const wholeLimit = createAvailability();
   const estimates = keys.ensureEstimates(key);
   estimates.shares = policy.limits.map(({ limit }, index) => {
-    store.measureAvailability(policy, key, intervalUs, whole, index);
-    const refill = part * whole.refill;
+    store.measureAvailability(policy, key, intervalUs, wholeLimit, index);
+    const refillPerRound = fractionOfNodes * wholeLimit.refill;
 
     // A share goes on until its window ends or the side changes its size. Then the balance is divided anew.
     const previous = estimates.shares?.[index];
-    const goesOn = previous?.part === part && now < previous.until;
-    const left = goesOn
-      ? previous.left + (refill * Math.max(now - previous.at, 0)) / intervalUs
-      : part * whole.remaining;
+    const isStillValid = previous?.fractionOfNodes === fractionOfNodes && now < previous.until;
+    const uncapped = isStillValid
+      ? previous.left + (refillPerRound * Math.max(now - previous.at, 0)) / intervalUs
+      : fractionOfNodes * wholeLimit.remaining;
+    const left = Math.min(uncapped, fractionOfNodes * limit);
 
-    return { part, left: Math.min(left, part * limit), refill, at: now, until: whole.windowsEndAt };
+    return { fractionOfNodes, left, refillPerRound, at: now, until: wholeLimit.windowsEndAt };
   });
   return estimates.shares;
 }

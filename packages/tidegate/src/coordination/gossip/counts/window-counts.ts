@@ -78,6 +78,7 @@ function flatten(windows: readonly WindowCount[]): PackedWindows {
   return packed;
 }
 
+/** Compares no counts: if all units are in the present window, the one before has none. */
 function hasSameStarts(packed: PackedWindows, windows: readonly WindowCount[]): boolean {
   if (countWindows(packed) !== windows.length) return false;
 

@@ -21,17 +21,17 @@ export class WriteLog {
   /** Entry `i` is the write of `#registers[i]` with the version `#versions[i]`. Two arrays save an object per entry. */
   readonly #registers: Register[] = [];
   readonly #versions: number[] = [];
-  #size = 0;
+  #registerCount = 0;
   #removedSincePruning = 0;
 
   /** The number of registers, not of entries. */
   get size(): number {
-    return this.#size;
+    return this.#registerCount;
   }
 
   /** Announces a new register. Append its first write next. */
   countNewRegister(): void {
-    this.#size += 1;
+    this.#registerCount += 1;
   }
 
   /** @param version must be the highest so far. */
@@ -40,7 +40,7 @@ export class WriteLog {
     this.#registers.push(register);
     this.#versions.push(version);
 
-    if (this.#versions.length > MAX_ENTRIES_PER_REGISTER * this.#size) {
+    if (this.#versions.length > MAX_ENTRIES_PER_REGISTER * this.#registerCount) {
       this.#prune();
     }
   }
@@ -59,15 +59,15 @@ export class WriteLog {
     after: number,
     visit: (register: Register, version: number) => boolean,
   ): number | undefined {
-    let accepted = after;
+    let acceptedUpTo = after;
     for (let index = countUpTo(this.#versions, after); index < this.#versions.length; index += 1) {
       const register = this.#registers[index]!;
       const version = this.#versions[index]!;
       if (!isLive(register, version)) continue;
 
-      const goesOn = visit(register, version);
-      if (!goesOn) return accepted;
-      accepted = version;
+      const isAccepted = visit(register, version);
+      if (!isAccepted) return acceptedUpTo;
+      acceptedUpTo = version;
     }
     return undefined;
   }
@@ -87,12 +87,12 @@ export class WriteLog {
       const isReleased = release(register);
       if (isReleased) {
         register.loggedAt = REMOVED;
-        this.#size -= 1;
+        this.#registerCount -= 1;
         this.#removedSincePruning += 1;
       }
     }
 
-    if (this.#removedSincePruning > MAX_REMOVED_RATIO * this.#size) {
+    if (this.#removedSincePruning > MAX_REMOVED_RATIO * this.#registerCount) {
       this.#prune();
     }
   }

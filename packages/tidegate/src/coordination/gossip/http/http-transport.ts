@@ -136,7 +136,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
     name: () => state.name,
     allows: (sender) => {
       const isMember = state.membership.members().includes(addressOfNode(sender));
-      return sender === state.name || isMember || links.leadTo(sender);
+      return sender === state.name || isMember || links.hasHeardFrom(sender);
     },
     rejected: (...rejection) => telemetry?.rejected?.(...rejection),
   });
@@ -144,7 +144,8 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   // The port may be known only now.
   const { port } = server;
   const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
-  const address = formatPeerAddress(parsePeerAddress(advertise ?? "", port) ?? { host, port });
+  const advertised = parsePeerAddress(advertise ?? "", port);
+  const address = formatPeerAddress(advertised ?? { host, port });
   state.name = formatNodeName(address, createSystemId());
 
   if (dnsName !== undefined) {
@@ -160,9 +161,9 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
 
 /** The values that are set after the server has begun to listen. It reads them for each request. */
 interface TransportState {
-  /** This node's value of NODE_HEADER. */
+  /** The name of this process in requests and responses. Empty until the port is known. */
   name: string;
-  /** A fixed list, which is empty until the lookups of a DNS name replace it. */
+  /** The fixed list of members. With a DNS name, that list is empty, and the name's watcher soon replaces it. */
   membership: DnsMembers;
   /** Set while gossip has the transport open. */
   receiver: Receiver | undefined;

@@ -14,7 +14,7 @@ export const MAX_QUEUE = 8;
 export const MAX_IN_FLIGHT = 4;
 /** The timeout of a request, including the time to connect. */
 export const TIMEOUT_MS = 2_000;
-/** Time without an answer after which `reason` is set. A peer may count as unreachable before the timeout passes. */
+/** Gossip may report a peer as unreachable before TIMEOUT_MS. To explain why, `reason` is set after this silence. */
 export const QUIET_MS = 500;
 
 /** The backoff doubles with each failure in a row. */
@@ -38,9 +38,10 @@ export interface PeerLinkOptions {
 }
 
 export class PeerLink {
+  // What the last request has shown about the peer. Other classes only read these fields.
   /** Why the last message did not arrive; undefined if it did. */
   reason: string | undefined;
-  /** The value of NODE_HEADER in the last response. */
+  /** The name of the peer's process, from NODE_HEADER of its last response. */
   name: string | undefined;
   /** Whether the peer rejected the last message because this node is not among its members. */
   isUnlisted = false;
@@ -53,8 +54,7 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #queue: Uint8Array[] = [];
   readonly #inFlight = new Set<Promise<void>>();
-  /** Failures in a row. */
-  #failures = 0;
+  #failuresInRow = 0;
   /** Cancels the timer that ends the backoff; undefined if there is no backoff. */
   #cancelBackoff: (() => void) | undefined;
   #isClosed = false;
@@ -65,7 +65,7 @@ export class PeerLink {
 
   /** Sends a message. It is dropped during a backoff, if the queue overflows, or if its request times out. */
   send(message: Uint8Array): void {
-    if (this.#isSuspended()) {
+    if (this.#isClosedOrBackingOff()) {
       this.#options.lost("unreachable");
       return;
     }
@@ -94,13 +94,13 @@ export class PeerLink {
     this.#dropQueue();
   }
 
-  #isSuspended(): boolean {
+  #isClosedOrBackingOff(): boolean {
     return this.#isClosed || this.#cancelBackoff !== undefined;
   }
 
   #sendQueued(): void {
     // After a failure, probe with a single request. A frozen peer would otherwise pile up four connections per retry.
-    const maxInFlight = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
+    const maxInFlight = this.#failuresInRow === 0 ? MAX_IN_FLIGHT : 1;
     while (this.#queue.length > 0 && this.#inFlight.size < maxInFlight) {
       const message = this.#queue.shift()!;
       const delivery = this.#deliver(message).then(() => {
@@ -121,7 +121,7 @@ export class PeerLink {
   }
 
   #handleResponse({ statusCode, statusMessage, headers }: IncomingMessage): void {
-    this.#failures = 0;
+    this.#failuresInRow = 0;
     this.name = headers[NODE_HEADER] as string | undefined;
     this.isUnlisted = statusCode === STATUS.unlisted;
 
@@ -189,9 +189,9 @@ export class PeerLink {
     this.#dropQueue();
 
     // Several requests in flight may fail together. They count as one failure.
-    if (this.#isSuspended()) return;
-    const backoffMs = Math.min(MIN_BACKOFF_MS * 2 ** this.#failures, MAX_BACKOFF_MS);
-    this.#failures += 1;
+    if (this.#isClosedOrBackingOff()) return;
+    const backoffMs = Math.min(MIN_BACKOFF_MS * 2 ** this.#failuresInRow, MAX_BACKOFF_MS);
+    this.#failuresInRow += 1;
     this.#cancelBackoff = this.#options.timer.after(backoffMs, () => {
       this.#cancelBackoff = undefined;
     });

@@ -26,7 +26,7 @@ export interface PeerLinksOptions {
   readonly timer: Timer;
   /** Called for each message that is dropped. */
   readonly lost: (reason: LossReason, address: string) => void;
-  /** Returns this node's value of NODE_HEADER. */
+  /** Returns the name of this process, which each request carries in NODE_HEADER. */
   readonly name: () => string;
 }
 
@@ -59,17 +59,12 @@ export class PeerLinks {
     const target = validateAddress("address", address);
     if (this.#isClosed) throw new Error("the transport is closed");
 
-    const sent = this.#post(target, REQUEST_PATH).end(body);
-    const cancelTimeout = this.#options.timer.after(TIMEOUT_MS, () => {
-      sent.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`));
-    });
-    sent.on("close", cancelTimeout);
+    const sent = this.#postWithTimeout(target, body);
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       sent.on("response", resolve).on("error", reject);
     });
 
-    const fits = Number(response.headers["content-length"]) <= MAX_REQUEST_BYTES;
-    if (response.statusCode !== STATUS.answered || !fits) {
+    if (!isUsableAnswer(response)) {
       sent.destroy();
       throw new Error(`the peer rejected the request with HTTP status ${response.statusCode}`);
     }
@@ -81,12 +76,12 @@ export class PeerLinks {
     return this.#links.get(address);
   }
 
-  /** Whether the process with this value of NODE_HEADER has responded on one of the links. */
-  leadTo(name: string): boolean {
+  /** Whether the process with this name has responded on one of the links. */
+  hasHeardFrom(name: string): boolean {
     return [...this.#links.values()].some((link) => link.name === name);
   }
 
-  /** The agent pools connections by these options, so those with the old certificates become idle and close. */
+  /** Replaces the certificates. The agent reuses no connection with the old ones, so those fall idle and close. */
   setTls({ cert, key, ca }: PeerTls): void {
     Object.assign((this.#agent as SecureAgent).options, { cert, key, ca });
   }
@@ -119,6 +114,16 @@ export class PeerLinks {
     });
   }
 
+  /** Sends a request of the application. It fails with an "error" event if it has not ended after TIMEOUT_MS. */
+  #postWithTimeout(target: PeerAddress, body: Uint8Array): ClientRequest {
+    const sent = this.#post(target, REQUEST_PATH).end(body);
+    const cancelTimeout = this.#options.timer.after(TIMEOUT_MS, () => {
+      sent.destroy(new Error(`no answer within ${TIMEOUT_MS} ms`));
+    });
+    sent.on("close", cancelTimeout);
+    return sent;
+  }
+
   #post(target: PeerAddress, path: string): ClientRequest {
     const send = this.#agent instanceof SecureAgent ? requestSecurely : request;
     const headers = { [NODE_HEADER]: this.#options.name() };
@@ -135,6 +140,12 @@ export function validateAddress(
   const address = typeof value === "string" ? parse(value) : undefined;
   if (address === undefined) throw optionError(field, 'an address such as "10.0.0.1:8083"', value);
   return address;
+}
+
+/** A peer sends its answer with a length, within the same bound as a request. Any other response is a rejection. */
+function isUsableAnswer({ statusCode, headers }: IncomingMessage): boolean {
+  const hasLengthWithinBound = Number(headers["content-length"]) <= MAX_REQUEST_BYTES;
+  return statusCode === STATUS.answered && hasLengthWithinBound;
 }
 
 function createAgent(tls: PeerTls | undefined): Agent {

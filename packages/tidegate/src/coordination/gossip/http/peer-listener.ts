@@ -13,7 +13,7 @@ import {
 } from "./protocol.ts";
 
 /** The maximum total size of partly received bodies. */
-const MAX_UNFINISHED_BYTES = 67_108_864;
+const MAX_UNFINISHED_BYTES = 64 * 1_024 * 1_024;
 
 /** The memory of a Buffer besides its content. Without it, a body sent byte by byte would seem small. */
 const CHUNK_OVERHEAD_BYTES = 512;
@@ -44,9 +44,9 @@ export interface PeerListenerOptions {
   /** Returns undefined while the node starts or stops. */
   readonly receiver: () => Receiver | undefined;
   readonly handler: () => RequestHandler | undefined;
-  /** Returns this node's value of NODE_HEADER. */
+  /** Returns the name of this process, which each response carries in NODE_HEADER. */
   readonly name: () => string;
-  /** Whether the node with this value of NODE_HEADER belongs to the cluster. */
+  /** Whether the process with this name belongs to the cluster. */
   readonly allows: (name: string) => boolean;
   /** Called for each request that is rejected. `bytes` is 0 if its size is not known. */
   readonly rejected: (reason: RejectionReason, bytes: number, peer?: string) => void;
@@ -126,17 +126,18 @@ export class PeerListener {
     const { socket } = request;
     const body = await this.#readBody(request);
 
-    let result: Uint8Array | undefined;
+    // The answer stays undefined if the body was lost, no handler is set yet, or the handler fails.
+    let answer: Uint8Array | undefined;
     if (body !== undefined) {
       const handler = this.#options.handler();
-      result = await handler?.(body).catch(() => undefined);
+      answer = await handler?.(body).catch(() => undefined);
     }
 
-    if (result === undefined) {
+    if (answer === undefined) {
       respond(response, STATUS.unavailable, "the node is starting, or rejects the request");
     } else {
       this.#options.connections?.trust(socket);
-      response.end(result);
+      response.end(answer);
     }
   }
 

@@ -20,6 +20,7 @@ export class AddressBook {
     return this.#ownAddresses.has(address);
   }
 
+  /** Adds an address of this node, or postpones its next check. It must not be the advertised one. */
   addOwn(address: string, now: number): void {
     this.#ownAddresses.set(address, now + RECHECK_OWN_US);
   }
@@ -28,8 +29,8 @@ export class AddressBook {
     this.#ownAddresses.delete(address);
   }
 
-  /** Returns the own addresses whose check is due, and schedules their next one. Send a request to each. */
-  startOwnChecks(now: number): string[] {
+  /** Returns the own addresses whose check is due, and schedules their next one. The caller sends a request to each. */
+  takeOwnDueForCheck(now: number): string[] {
     const due: string[] = [];
     for (const [address, checkAt] of this.#ownAddresses) {
       if (now > checkAt) {

@@ -43,11 +43,12 @@ export class FailureDetector {
       node.liveness.isUnreachable = this.#isSilentTooLong(node, now);
 
       const isOwnEarlierRun = isOwnAddress(node.address);
-      const rival = latestRuns.get(node.address);
-      const isLatest = !isOwnEarlierRun && (rival === undefined || isLaterRun(node, rival));
+      const latestSoFar = latestRuns.get(node.address);
+      const isLatest =
+        !isOwnEarlierRun && (latestSoFar === undefined || isLaterRun(node, latestSoFar));
       node.liveness.isObsolete = node.hasLeft || !isLatest;
       if (isLatest) {
-        if (rival !== undefined) rival.liveness.isObsolete = true;
+        if (latestSoFar !== undefined) latestSoFar.liveness.isObsolete = true;
         latestRuns.set(node.address, node);
       }
     }

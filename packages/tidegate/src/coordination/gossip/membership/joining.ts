@@ -18,14 +18,14 @@ export interface JoiningOptions {
 }
 
 /** The wait for peers that are down. Rounds of gossip must pass too, because a frozen node has sent no requests. */
-const ABSENT_US = 2_000_000;
-const ABSENT_ROUNDS = 10;
+const ABSENT_TIMEOUT_US = 2_000_000;
+const ABSENT_TIMEOUT_ROUNDS = 10;
 
 /** The wait for a peer that listens, but sends nothing new. */
-const SLOW_US = 30_000_000;
+const SLOW_TIMEOUT_US = 30_000_000;
 
 /** The longest wait for the list of members, and for a member to list this node. DNS caches last up to 30 s. */
-const MEMBERS_US = 60_000_000;
+const MEMBERS_TIMEOUT_US = 60_000_000;
 
 /** The start of a time without progress. */
 interface Wait {
@@ -73,16 +73,17 @@ export class Joining {
     // The timeouts do not run while this node has no way to reach its peers.
     const lacksMemberList = this.#lacksMemberList(now);
     const wait =
-      this.#wait === undefined || lacksMemberList || this.#isShutOut(now)
+      this.#wait === undefined || lacksMemberList || this.#isWaitingToBeListed(now)
         ? { since: now, round: cluster.round }
         : this.#restartAtProgress(this.#wait);
     this.#wait = wait;
 
     const waitedUs = now - wait.since;
-    const hasStalled = waitedUs > ABSENT_US && cluster.round - wait.round >= ABSENT_ROUNDS;
+    const hasStalled =
+      waitedUs > ABSENT_TIMEOUT_US && cluster.round - wait.round >= ABSENT_TIMEOUT_ROUNDS;
     this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
     const arePeersAbsent = this.#slowPeers.length === 0;
-    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_US);
+    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_TIMEOUT_US);
 
     const isOnlyNode = cluster.nodes === 1 && !lacksMemberList;
     if (this.#hasTimedOut || isOnlyNode) {
@@ -98,11 +99,11 @@ export class Joining {
     if (this.#context.cluster.hasJoined) return;
     this.#completePeers.add(address);
 
-    const isEnough = hasJoined && region === this.#context.region;
+    const isNearAndJoined = hasJoined && region === this.#context.region;
     const hasAllPeers = this.#options.peers
       .addresses()
       .every((peer) => this.#completePeers.has(peer));
-    if (isEnough || hasAllPeers) {
+    if (isNearAndJoined || hasAllPeers) {
       this.end();
     }
   }
@@ -137,18 +138,21 @@ export class Joining {
 
   /** Whether the transport has no list of members yet, as before the first answer of DNS. */
   #lacksMemberList(now: number): boolean {
-    return this.#options.transport.knowsMembers?.() === false && now - this.#startedAt < MEMBERS_US;
+    return (
+      this.#options.transport.knowsMembers?.() === false &&
+      now - this.#startedAt < MEMBERS_TIMEOUT_US
+    );
   }
 
   /**
-   * A member that rejects our messages may have counts, and just not list this node yet. But it may also belong to
-   * another cluster. So a node that reaches other peers stops waiting for it, or it would keep them all from starting.
+   * A member that rejects our messages may have counts, and just not list this node yet. So we wait for it. But it may
+   * also belong to another cluster, so if other peers are reachable, that wait ends after MEMBERS_TIMEOUT_US.
    */
-  #isShutOut(now: number): boolean {
+  #isWaitingToBeListed(now: number): boolean {
     const { transport, peers } = this.#options;
     if (transport.isRejected?.() !== true) return false;
 
     const reachesNoPeer = peers.unreachable().length === peers.addresses().length;
-    return reachesNoPeer || now - this.#startedAt < MEMBERS_US;
+    return reachesNoPeer || now - this.#startedAt < MEMBERS_TIMEOUT_US;
   }
 }

@@ -8,21 +8,21 @@ const MAX_UNKNOWN_POLICIES = 2_048;
 
 /** Times are in microseconds of the steady clock. */
 export class CatchUp {
-  #lacksCounts = false;
+  #hasOpenGap = false;
   #gapCount = 0;
   /** Policies whose units the store lacks, because this node did not have the policy when they arrived. */
   readonly #unknownPolicies = new Set<string>();
   #lastTruncatedAt = Number.NEGATIVE_INFINITY;
   #lastProgressAt = Number.NEGATIVE_INFINITY;
 
-  /** Whether a state transfer is needed. */
+  /** Whether a state transfer is needed. Dropped units need one only once their policy is known. */
   get lacksCounts(): boolean {
-    return this.#lacksCounts;
+    return this.#hasOpenGap;
   }
 
-  /** Whether the store includes all writes up to the versions that this node has. Then peers may copy it. */
+  /** Whether peers may copy the store: it has no gap, and no units were dropped because their policy was unknown. */
   get hasAllCounts(): boolean {
-    return !this.#lacksCounts && this.#unknownPolicies.size === 0;
+    return !this.#hasOpenGap && this.#unknownPolicies.size === 0;
   }
 
   /** The number of gaps ever found. If it changes during a state transfer, that transfer is not enough. */
@@ -42,12 +42,12 @@ export class CatchUp {
 
   recordGap(): void {
     this.#gapCount += 1;
-    this.#lacksCounts = true;
+    this.#hasOpenGap = true;
   }
 
   /** Call it when a state transfer or a saved file has filled the store. It overrules all gaps so far. */
   recordCopy({ isComplete }: { readonly isComplete: boolean }): void {
-    this.#lacksCounts = !isComplete;
+    this.#hasOpenGap = !isComplete;
   }
 
   recordUnknownPolicy(policyName: string): void {

@@ -23,7 +23,7 @@ import type { NodeState } from "../counts/node-state.ts";
 import type { Replica } from "./replica.ts";
 
 /** With more keys than this, a register is closed as soon as its demand has ended, without a retention time. */
-const FEW_KEYS = 2_000;
+const MAX_KEYS_WITH_RETENTION = 2_000;
 
 /** A register stays open until its demand has ended, and for half a horizon more: two rounds or longer. */
 const MIN_IDLE_HORIZONS = IDLE_HORIZONS + 0.5;
@@ -34,15 +34,16 @@ const MAX_FILL = 0.7;
 const MAX_FILL_IF_NEARLY_FULL = 0.25;
 const NEARLY_FULL = 0.9;
 
+const MINUTE_US = 60_000_000;
 /** How long a node is remembered after its last counts. */
-const KEEP_ENDED_US = 600_000_000;
+const KEEP_ENDED_US = 10 * MINUTE_US;
 /** A silent node that is no member may still return. After this time, it counts as ended. */
-const KEEP_SILENT_US = 3_600_000_000;
+const KEEP_SILENT_US = 60 * MINUTE_US;
 
 /** The watermark of this node passes a write after one retention time. The rest is a margin for it to spread. */
 const FORGET_AFTER_RETENTIONS = 3;
 
-/** Checkpoints pile up while a peer is unreachable. */
+/** Checkpoints pile up while a peer is unreachable. Beyond this number, a new one replaces the newest. */
 const MAX_CHECKPOINTS = 64;
 
 /** A node's version, and a time by which it had arrived. It becomes the low watermark once it is old enough. */
@@ -63,9 +64,10 @@ interface Round {
   readonly peerAddresses: readonly string[];
 }
 
-/** A node may be both or neither. See the top of this file. */
 interface Standing {
+  /** Whether the node is unreachable, and no member of the cluster. */
   readonly isStranger: boolean;
+  /** Whether we expect no more writes of it. See the top of this file. */
   readonly hasEnded: boolean;
 }
 
@@ -115,8 +117,9 @@ export class Compactor {
       this.#closeIdle(node, round);
     }
 
-    if (standing.hasEnded && node.lowWatermark === node.version) {
-      this.#retire(node, now);
+    const isFullyCompacted = node.lowWatermark === node.version;
+    if (standing.hasEnded && isFullyCompacted) {
+      this.#retireOrForget(node, now);
     } else {
       this.#retiredAt.delete(node);
     }
@@ -130,7 +133,8 @@ export class Compactor {
 
   #judgeNode(node: NodeState, { now, memory, peerAddresses }: Round): Standing {
     const { isUnreachable, isObsolete } = node.liveness;
-    // A reachable node has not ended even if it is obsolete: of two running nodes with one address, one is marked so.
+    // "Obsolete" means left or restarted. But if two running nodes share an address, one of them looks obsolete too.
+    // So a node has ended only if it is also unreachable.
     if (node === this.#replica.own || !isUnreachable) return { isStranger: false, hasEnded: false };
 
     const isStranger = !peerAddresses.includes(node.address);
@@ -153,7 +157,7 @@ export class Compactor {
   /** Returns the time up to which writes are old enough to close, and have reached all peers. */
   #findSafeCloseTime(now: number): number {
     const { keys, cluster, horizonUs, retentionUs } = this.#context;
-    const idleUs = keys.size > FEW_KEYS ? this.#minIdleUs : retentionUs;
+    const idleUs = keys.size > MAX_KEYS_WITH_RETENTION ? this.#minIdleUs : retentionUs;
     return Math.min(now - idleUs, cluster.stableAsOf - horizonUs);
   }
 
@@ -179,7 +183,7 @@ export class Compactor {
    * Forgets an ended node in two steps. First we use up a version of our own. Once our watermark has passed that
    * version, newcomers find a gap and copy a whole store, which includes the node's units. Only then is it removed.
    */
-  #retire(node: NodeState, now: number): void {
+  #retireOrForget(node: NodeState, now: number): void {
     const { cluster, retentionUs } = this.#context;
     const replica = this.#replica;
 

@@ -5,14 +5,14 @@
 // So a congested peer gets one request at a time. As in TCP Vegas, the sign of congestion is a round trip that exceeds
 // the shortest one, so a peer that is merely far away is not affected.
 
-import { LARGE_BYTES } from "./request-queue.ts";
+import { LARGE_ANSWER_BYTES } from "./request-queue.ts";
 
 /** A peer counts as congested for this many times the queueing delay of an answer. */
-const DELAY_FACTOR = 4;
+const CONGESTED_PER_DELAY = 4;
 /** A request or its answer may be lost, so the wait for it must end. */
 const MAX_CONGESTED_US = 4_000_000;
 /** Addresses come and go. A peer is forgotten if it was not asked for this long. */
-const FORGET_US = 60_000_000;
+const FORGET_IDLE_PEER_US = 60_000_000;
 
 /** Messages round their timestamps down to a microsecond. */
 const TIMESTAMP_ROUNDING_US = 1;
@@ -58,16 +58,16 @@ export class Congestion {
     link.shortestRoundTripUs = Math.min(link.shortestRoundTripUs, answer.roundTripUs);
 
     // Small answers cost little, and on a lossy network their repetition keeps the counts fresh.
-    if (answer.bytes < LARGE_BYTES) return;
+    if (answer.bytes < LARGE_ANSWER_BYTES) return;
 
     const queueingUs = answer.roundTripUs - link.shortestRoundTripUs;
-    const congestedUs = Math.min(DELAY_FACTOR * queueingUs, MAX_CONGESTED_US);
+    const congestedUs = Math.min(CONGESTED_PER_DELAY * queueingUs, MAX_CONGESTED_US);
     link.congestedUntil = Math.max(link.congestedUntil, now + congestedUs);
   }
 
   forgetIdlePeers(now: number): void {
     for (const [address, { lastRequestAt }] of this.#links) {
-      if (now - lastRequestAt > FORGET_US) this.#links.delete(address);
+      if (now - lastRequestAt > FORGET_IDLE_PEER_US) this.#links.delete(address);
     }
   }
 }

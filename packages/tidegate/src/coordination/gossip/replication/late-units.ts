@@ -73,7 +73,10 @@ function usedByTwin(
   return usedThen + key.spentHere - refillPerUs * (now - twin.at);
 }
 
-/** Without a twin: if this node's own units explain a bucket's level, assume that it was full for long before them. */
+/**
+ * For a bucket that has no twin yet. If this node's own units explain its level, we assume that it was full for long
+ * before them, and has lost any amount of refill. Otherwise we assume that it has lost none.
+ */
 function guessLostRefill(
   context: NodeContext,
   key: CountedKey,
@@ -106,7 +109,8 @@ export function payAfterSilence(
     if (isWindow(limit)) continue;
 
     const late = lateUnits[index]!;
-    const beyondRefill = late - (limit.limit / limit.windowUs) * silenceUs;
+    const refillPerUs = limit.limit / limit.windowUs;
+    const beyondRefill = late - refillPerUs * silenceUs;
 
     const usedHere = usedOfLimit(policy, store.stateOf(policy, key), index);
     const usedByPeer = register.usedAt(policy, index, now);

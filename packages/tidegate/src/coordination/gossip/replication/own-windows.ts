@@ -18,8 +18,8 @@ import type { NodeContext } from "../counts/node-context.ts";
 import type { Moment } from "../counts/remote-units.ts";
 import { ALL_UNITS, type WindowCount } from "../counts/window-counts.ts";
 
-/** The next window starts one length later, and the one after it two. Calendar windows vary, so take the middle. */
-const NEXT_WINDOW_WITHIN = 1.5;
+/** A window that starts within this many lengths of another is the next one. It is not 1, because months vary. */
+const MAX_LENGTHS_TO_NEXT_WINDOW = 1.5;
 
 /** Moves the marks of a key to the present windows, and creates those that it lacks. Call it before each request. */
 export function startWindows(context: NodeContext, key: ActiveKey, policy: Policy): void {
@@ -52,17 +52,18 @@ export function dropWindows(key: ActiveKey): void {
 export function clampWindows({ units, windows }: ActiveKey): void {
   for (const window of windows) {
     // Both marks move down, so that the count of the previous window stays.
-    window.baseBefore -= Math.max(window.base - units, 0);
+    const unitsBelowZero = Math.max(window.base - units, 0);
+    window.baseBefore -= unitsBelowZero;
     window.base = Math.min(window.base, units);
   }
 }
 
 /** Lowers the running total of a key together with its marks, so that the count of each window stays. */
-export function rebase(key: ActiveKey, units: number): void {
-  key.units -= units;
+export function rebase(key: ActiveKey, amount: number): void {
+  key.units -= amount;
   for (const window of key.windows) {
-    window.base -= units;
-    window.baseBefore -= units;
+    window.base -= amount;
+    window.baseBefore -= amount;
   }
 }
 
@@ -89,7 +90,7 @@ function advanceWindow(
     // Keep the counts and move the window, as the store does.
     window.start = start;
   } else if (start > window.start) {
-    const isNextWindow = start - window.start < NEXT_WINDOW_WITHIN * limit.windowUs;
+    const isNextWindow = start - window.start < MAX_LENGTHS_TO_NEXT_WINDOW * limit.windowUs;
     window.baseBefore = isNextWindow ? window.base : units;
     window.base = units;
     window.start = start;

@@ -44,7 +44,7 @@ export function recountAfterReset(
   // is charged at most the units that it would have in use now, if there had been no refunds.
   const { charges, refunded } = listChargesAfterCut(context, write);
   const state = store.stateOf(policy, key);
-  const leftToCharge = policy.limits.map(
+  const maxChargeByLimit = policy.limits.map(
     (_, index) => refunded + usedOfLimit(policy, state, index),
   );
 
@@ -56,9 +56,9 @@ export function recountAfterReset(
     for (const [index, limit] of policy.limits.entries()) {
       if (isWindow(limit)) continue;
 
-      const capped = Math.min(charge.units, leftToCharge[index]!);
+      const capped = Math.min(charge.units, maxChargeByLimit[index]!);
       units.present[index] = capped;
-      leftToCharge[index]! -= capped;
+      maxChargeByLimit[index]! -= capped;
     }
     units.writers = countWriters(key, cluster.nodes);
     store.addRemoteUnits(policy, key, units, moment.now);

@@ -155,7 +155,7 @@ export class Replica {
   #mergeDigestEntry(entry: DigestEntry, askedAt: number): void {
     const node = this.#nodes.get(entry.instance);
     if (node === this.own) {
-      this.#correctOwn(entry);
+      this.#jumpPastPeerIfAhead(entry);
       return;
     }
     if (node === undefined || node.version < entry.version) return;
@@ -173,7 +173,7 @@ export class Replica {
    * state, or a message was forged. We then jump past its version, and compact all our registers. The peers find a gap,
    * and copy the store of this node.
    */
-  #correctOwn({ version, lowWatermark }: DigestEntry): void {
+  #jumpPastPeerIfAhead({ version, lowWatermark }: DigestEntry): void {
     const { own } = this;
     const isPeerAhead = version > own.version || lowWatermark > own.lowWatermark;
     if (!isPeerAhead || version > MAX_VERSION) return;
@@ -201,6 +201,7 @@ export class Replica {
   }
 
   #mergeDelta(delta: Delta, arrival: Arrival): void {
+    // `asOf` is the time at which the sender's copy of these writes was last complete, if it ever was.
     const hasAge = delta.ageUs < 1_000 * MAX_AGE_MS;
     const asOf = hasAge ? arrival.askedAt - delta.ageUs : undefined;
     const node = this.#admitNode(delta, asOf);
@@ -213,8 +214,8 @@ export class Replica {
     }
 
     const lacksCompactedWrites = delta.loggedAfter > node.version;
-    const hasOldTotals = versionBefore === 0 && delta.registers.length > 0;
-    if (lacksCompactedWrites || (hasOldTotals && this.#isJoiningEmpty(arrival))) {
+    const hasFirstTotals = versionBefore === 0 && delta.registers.length > 0;
+    if (lacksCompactedWrites || (hasFirstTotals && this.#isJoiningEmpty(arrival))) {
       this.catchUp.recordGap();
     }
     if (isNewer) {
@@ -222,7 +223,7 @@ export class Replica {
     }
 
     // If the memory is full, the next round makes room, and the sender then repeats the rest.
-    const hadRoom = this.#mergeRegisters(node, delta.registers, arrival.now);
+    const hadRoom = this.#mergeWrites(node, delta.registers, arrival.now);
     if (!hadRoom) return;
 
     node.raiseVersion(delta.to);
@@ -301,11 +302,11 @@ export class Replica {
   }
 
   /** Merges the writes that are new here, in order. Returns false if it stopped because the memory is full. */
-  #mergeRegisters(node: NodeState, writes: readonly ReceivedRegister[], now: number): boolean {
+  #mergeWrites(node: NodeState, writes: readonly ReceivedRegister[], now: number): boolean {
     for (const received of writes) {
       if (received.version <= node.version) continue;
       if (!this.#hasRoomFor(received)) return false;
-      this.#mergeRegister(node, received, now);
+      this.#mergeWrite(node, received, now);
     }
     return true;
   }
@@ -317,7 +318,8 @@ export class Replica {
     return !isNew || !isFull || this.#phase === "loading";
   }
 
-  #mergeRegister(node: NodeState, received: ReceivedRegister, now: number): void {
+  /** Only the first write of a register has `names`, and creates it. Later writes find it by its id. */
+  #mergeWrite(node: NodeState, received: ReceivedRegister, now: number): void {
     const { id, names, version, levels } = received;
     const keys = this.#keys;
     const register =

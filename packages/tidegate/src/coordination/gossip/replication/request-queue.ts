@@ -14,17 +14,17 @@ export interface RequestQueueOptions {
   readonly timeoutMs: number;
   /** If answers are slow, more requests would only add to the load. So the timeout then grows, up to this one. */
   readonly maxTimeoutMs: number;
-  /** Sends a request. It should call `expectAnswer()`. */
+  /** Sends a request. The next one waits for its answer only if this calls `expectAnswer()`. */
   readonly send: (address: string) => void;
 }
 
 /** Requests are sent one after another if recent answers reached this size. */
-export const LARGE_BYTES = 4_096;
+export const LARGE_ANSWER_BYTES = 4_096;
 /** The remembered size decays by this factor with each later answer. */
 const SIZE_DECAY = 0.9;
 
 /** The timeout grows to this many times the average answer time. */
-const TIMEOUT_FACTOR = 3;
+const TIMEOUT_IN_ANSWER_TIMES = 3;
 /** The weight of the latest answer in that average. */
 const LATEST_WEIGHT = 0.25;
 
@@ -32,13 +32,13 @@ export class RequestQueue {
   readonly #options: RequestQueueOptions;
   /** The addresses that are still to be asked in this round. */
   #queue: string[] = [];
-  #roundTimeoutMs = 0;
+  #timeoutInThisRoundMs = 0;
   #cancelTimeout: (() => void) | undefined;
 
   /** Since when an answer from each address is expected, the oldest first. */
   readonly #expectedSince = new Map<string, number>();
   #averageAnswerUs = 0;
-  #recentMaxBytes = 0;
+  #recentLargestAnswerBytes = 0;
 
   constructor(options: RequestQueueOptions) {
     this.#options = options;
@@ -49,7 +49,7 @@ export class RequestQueue {
     this.stop();
     this.#queue = [...addresses];
     // Even without answers, the last request should be sent before the round ends.
-    this.#roundTimeoutMs = Math.min(this.#options.timeoutMs, roundMs / addresses.length);
+    this.#timeoutInThisRoundMs = Math.min(this.#options.timeoutMs, roundMs / addresses.length);
     this.sendNext();
   }
 
@@ -74,7 +74,7 @@ export class RequestQueue {
 
   /** Whether a large answer is probably in flight. */
   get isBusy(): boolean {
-    if (this.#recentMaxBytes < LARGE_BYTES) return false;
+    if (this.#recentLargestAnswerBytes < LARGE_ANSWER_BYTES) return false;
 
     const now = this.#options.steady();
     const timeoutUs = 1_000 * this.#extendIfSlow(this.#options.timeoutMs);
@@ -99,7 +99,7 @@ export class RequestQueue {
   }
 
   recordAnswer(address: string, bytes: number): void {
-    this.#recentMaxBytes = Math.max(bytes, SIZE_DECAY * this.#recentMaxBytes);
+    this.#recentLargestAnswerBytes = Math.max(bytes, SIZE_DECAY * this.#recentLargestAnswerBytes);
 
     const since = this.#expectedSince.get(address);
     if (since === undefined) return;
@@ -119,7 +119,7 @@ export class RequestQueue {
   #startTimeout(): void {
     if (this.#queue.length === 0 || this.#cancelTimeout !== undefined) return;
 
-    const timeoutMs = this.#extendIfSlow(this.#roundTimeoutMs);
+    const timeoutMs = this.#extendIfSlow(this.#timeoutInThisRoundMs);
     this.#cancelTimeout = this.#options.timer.after(timeoutMs, () => {
       this.#sendFirst();
       this.#startTimeout();
@@ -132,7 +132,7 @@ export class RequestQueue {
   }
 
   #extendIfSlow(timeoutMs: number): number {
-    const slowMs = (TIMEOUT_FACTOR * this.#averageAnswerUs) / 1_000;
+    const slowMs = (TIMEOUT_IN_ANSWER_TIMES * this.#averageAnswerUs) / 1_000;
     return Math.max(timeoutMs, Math.min(slowMs, this.#options.maxTimeoutMs));
   }
 }

@@ -117,13 +117,14 @@ function correctCount(state: KeyState, theirCount: KeyCount, batch: Batch): KeyC
     );
   }
 
-  const differences = pairs.map(({ ours, theirs }) => {
+  const corrections = pairs.map(({ ours, theirs }) => {
     return { source: ours, units: unitsOf(ours, ours) - unitsOf(ours, theirs) };
   });
   const outsideRegisters = ownUnpublished - sumUnitsStillToCome(state, cut, batch);
-  return chargeAll(theirCount, [...differences, chargeOfPresent(outsideRegisters)], batch);
+  return chargeAll(theirCount, [...corrections, chargeOfPresent(outsideRegisters)], batch);
 }
 
+/** Whether our register has a reset that the sender's count does not include yet. */
 function lacksOurReset({ ours: { reset }, theirs }: RegisterPair): boolean {
   return reset !== undefined && reset.version > (theirs?.version ?? 0);
 }
@@ -174,21 +175,21 @@ function sumUnitsStillToCome(
   return units;
 }
 
-/** Converts a count to a clock that is `us` ahead. A window becomes the one that began closest to the same moment. */
-function shiftTimes(count: KeyCount, us: number): void {
+/** Converts a count to a clock that is `aheadUs` ahead. A window becomes the one that began nearest its start. */
+function shiftTimes(count: KeyCount, aheadUs: number): void {
   mapLimits(count.limits, stateOfCount(count, 0), (limit, state) => {
     if (!isWindow(limit)) {
-      followClock(limit, state, { us, from: 0, undoneTo: 0 });
-    } else if (Math.abs(us) > limit.windowUs / 2) {
-      moveWindow(limit, state, us);
+      followClock(limit, state, { us: aheadUs, from: 0, undoneTo: 0 });
+    } else if (Math.abs(aheadUs) > limit.windowUs / 2) {
+      moveWindow(limit, state, aheadUs);
     }
   });
 }
 
-function moveWindow(limit: CompiledLimit, state: State, us: number): void {
-  const middle = Math.floor((startOfCount(state) + windowEnd(limit, state)) / 2) + us;
+function moveWindow(limit: CompiledLimit, state: State, aheadUs: number): void {
+  const middle = Math.floor((startOfCount(state) + windowEnd(limit, state)) / 2) + aheadUs;
   moveCount(state, windowStart(limit, middle));
   if (limit.algorithm === "calendar-window") {
-    shiftCalendarWindow(limit, state, us);
+    shiftCalendarWindow(limit, state, aheadUs);
   }
 }

@@ -9,7 +9,7 @@ import type { Replica } from "../replication/replica.ts";
 import type { IncludedRegister, KeyState } from "../wire/state-page.ts";
 
 /** The names of keys at one moment, by policy. A policy may occur more than once. */
-export type Listing = readonly { readonly policy: string; readonly keys: readonly string[] }[];
+export type Listing = readonly { readonly policy: string; readonly names: readonly string[] }[];
 
 export class KeyStates {
   readonly #context: NodeContext;
@@ -22,17 +22,7 @@ export class KeyStates {
 
   /** Lists the keys that have a count or registers. */
   list(): Listing {
-    const { store, keys } = this.#context;
-    const withCount = Array.from(store.keys.tables(), ({ name, table }) => {
-      return { policy: name, keys: table.keys.filter((key) => typeof key === "string") };
-    });
-
-    // After a reset, a key has only registers.
-    const withoutCount = Array.from(keys.byPolicy, ([policy, countedKeys]) => {
-      const names = Array.from(countedKeys.values(), ({ name }) => name);
-      return { policy, keys: names.filter((name) => !store.counts.has(policy, name)) };
-    });
-    return [...withCount, ...withoutCount];
+    return [...this.#listKeysWithCount(), ...this.#listKeysWithoutCount()];
   }
 
   /** Lists the keys whose count this node shares with a peer. A regional policy has its own count in each region. */
@@ -43,29 +33,46 @@ export class KeyStates {
   }
 
   /**
-   * Returns the states of a listing from an offset on. They refer to nodes by their index in the digest, so write them
-   * at once, into a message with the present digest.
+   * Returns the states of a listing from an offset on. They refer to nodes by their index in the digest, the list of
+   * nodes at the start of a message. So write them at once, before that list can change.
    */
   *read(listing: Listing, from = 0): Generator<KeyState> {
     const stateOf = this.#createReader();
+    const records = this.#context.keys;
     let toSkip = from;
-    for (const { policy, keys } of listing) {
-      for (let index = toSkip; index < keys.length; index += 1) {
-        const name = keys[index]!;
-        // Most keys exist only in the store. An empty record stands in for them.
-        yield stateOf(this.#context.keys.find(policy, name) ?? new CountedKey(policy, name));
+    for (const { policy, names } of listing) {
+      for (let index = toSkip; index < names.length; index += 1) {
+        const name = names[index]!;
+        // Gossip has a record only for a key with recent traffic. For the others, an empty one stands in.
+        yield stateOf(records.find(policy, name) ?? new CountedKey(policy, name));
       }
-      toSkip = Math.max(toSkip - keys.length, 0);
+      toSkip = Math.max(toSkip - names.length, 0);
     }
   }
 
   /** Like `read()`, for keys whose records are at hand. */
-  readCounted(keys: readonly CountedKey[]): Iterator<KeyState> {
-    return keys.map(this.#createReader()).values();
+  readRecords(records: readonly CountedKey[]): Iterator<KeyState> {
+    return records.map(this.#createReader()).values();
+  }
+
+  #listKeysWithCount(): Listing {
+    return Array.from(this.#context.store.keys.tables(), ({ name: policy, table }) => {
+      // A slot without a name is free, or has a count that several keys share because the store was full.
+      return { policy, names: table.keys.filter((name) => typeof name === "string") };
+    });
+  }
+
+  /** After a reset, a key has only registers. */
+  #listKeysWithoutCount(): Listing {
+    const { store, keys: records } = this.#context;
+    return Array.from(records.byPolicy, ([policy, recordsOfPolicy]) => {
+      const names = Array.from(recordsOfPolicy.values(), ({ name }) => name);
+      return { policy, names: names.filter((name) => !store.counts.has(policy, name)) };
+    });
   }
 
   /** Returns a function that reads states as of now. */
-  #createReader(): (key: CountedKey) => KeyState {
+  #createReader(): (record: CountedKey) => KeyState {
     const { store } = this.#context;
     const now = store.now();
     const digestNodes: readonly Writer[] = this.#replica.listed();
@@ -74,9 +81,9 @@ export class KeyStates {
       return { node: digestNodes.indexOf(node), id, version, units, hasReset: reset !== undefined };
     };
 
-    return (counted) => {
-      const { policyName: policy, name: key, slot, active } = counted;
-      const registers = registersOf(counted).map(describe);
+    return (record) => {
+      const { policyName: policy, name: key, slot, active } = record;
+      const registers = registersOf(record).map(describe);
       const count = store.counts.get(policy, key, now, slot);
       return { policy, key, count, unpublished: active?.unpublished ?? 0, registers };
     };

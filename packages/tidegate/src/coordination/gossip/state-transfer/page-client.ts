@@ -30,7 +30,7 @@ export interface PageClientOptions {
 }
 
 export class PageClient {
-  /** The number of gaps that this node had ever found when the transfer began. A later gap needs another transfer. */
+  /** How often this node had found counts missing (a "gap") when the transfer began. A later gap needs another. */
   readonly gapCount: number;
   readonly #context: NodeContext;
   readonly #replica: Replica;
@@ -40,7 +40,7 @@ export class PageClient {
   #isExact: boolean;
   #nextPage: PageCursor;
   /** When to request the next page, or to repeat that request. */
-  #askAt: number;
+  #nextRequestAt: number;
   /** When the transfer is abandoned, unless the source answers before. */
   #deadline: number;
 
@@ -53,7 +53,7 @@ export class PageClient {
     this.#unsentKeys = groupByPolicy(ourKeys);
     this.#isExact = firstAck.header.hasAllCounts;
     this.#nextPage = { listing: listingId, from: FIRST_PAGE };
-    this.#askAt = now;
+    this.#nextRequestAt = now;
     this.#deadline = now + this.#timeoutUs(firstAck);
   }
 
@@ -71,12 +71,12 @@ export class PageClient {
   }
 
   isPageDue(now: number): boolean {
-    return now >= this.#askAt;
+    return now >= this.#nextRequestAt;
   }
 
   /** Returns the page to request. The request may be lost, so it is due again after one horizon. */
   requestPage(now: number): PageCursor {
-    this.#askAt = now + this.#context.horizonUs;
+    this.#nextRequestAt = now + this.#context.horizonUs;
     return this.#nextPage;
   }
 
@@ -89,7 +89,7 @@ export class PageClient {
     // An incomplete answer has no page, but shows that the peer is still sending the writes that must come first.
     if (isNextPage || !ack.isComplete) {
       this.#deadline = now + this.#timeoutUs(ack);
-      this.#askAt = now;
+      this.#nextRequestAt = now;
     }
     return isNextPage ? page : undefined;
   }
@@ -137,11 +137,11 @@ export class PageClient {
 
 function groupByPolicy(listing: Listing): Map<string, Set<string>> {
   const keysByPolicy = new Map<string, Set<string>>();
-  for (const { policy, keys } of listing) {
+  for (const { policy, names } of listing) {
     const keysOfPolicy = keysByPolicy.get(policy) ?? new Set();
     keysByPolicy.set(policy, keysOfPolicy);
-    for (const key of keys) {
-      keysOfPolicy.add(key);
+    for (const name of names) {
+      keysOfPolicy.add(name);
     }
   }
   return keysByPolicy;

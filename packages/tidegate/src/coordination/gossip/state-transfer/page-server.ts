@@ -13,12 +13,13 @@ import type { KeyStates, Listing } from "./key-states.ts";
 export const TIMEOUT_HORIZONS = 4;
 
 /** The number of peers that may copy from this node at once. A listing takes 8 bytes for each key. */
-const MAX_LISTINGS = 8;
+const MAX_TRANSFERS = 8;
 
-interface ServedListing {
+/** One peer's transfer. */
+interface Transfer {
   /** Chosen by the peer. A new id starts a new transfer. */
-  readonly id: number;
-  readonly keys: Listing;
+  readonly listingId: number;
+  readonly listing: Listing;
   usedAt: number;
 }
 
@@ -27,7 +28,7 @@ export class PageServer {
   readonly #replica: Replica;
   readonly #states: KeyStates;
   /** By the instance id of the peer. */
-  readonly #listings = new Map<string, ServedListing>();
+  readonly #transfers = new Map<string, Transfer>();
 
   constructor(context: NodeContext, replica: Replica, states: KeyStates) {
     this.#context = context;
@@ -43,34 +44,34 @@ export class PageServer {
     const { wanted } = request;
     if (wanted === undefined) return;
 
-    const listing = this.#findOrStartListing(request, wanted, now);
-    if (listing === undefined) return;
-    listing.usedAt = now;
+    const transfer = this.#findOrStartTransfer(request, wanted, now);
+    if (transfer === undefined) return;
+    transfer.usedAt = now;
 
     const { forgottenAsOf } = this.#replica;
     const head = { ...wanted, wallUs: this.#context.wall(), forgottenAsOf };
-    writer.page(head, this.#states.read(listing.keys, wanted.from));
+    writer.page(head, this.#states.read(transfer.listing, wanted.from));
   }
 
   /** Releases the listings of peers that have finished or given up. */
   dropIdleListings(now: number): void {
     const idleBefore = now - TIMEOUT_HORIZONS * this.#context.horizonUs;
-    for (const [instance, { usedAt }] of this.#listings) {
-      if (usedAt < idleBefore) this.#listings.delete(instance);
+    for (const [instance, { usedAt }] of this.#transfers) {
+      if (usedAt < idleBefore) this.#transfers.delete(instance);
     }
   }
 
-  /** Returns undefined if the listing was dropped, or there is no room for it. The peer times out and starts again. */
-  #findOrStartListing(peer: Header, wanted: PageCursor, now: number): ServedListing | undefined {
-    const existing = this.#listings.get(peer.instance);
-    if (existing?.id === wanted.listing) return existing;
+  /** Returns undefined if the transfer was dropped, or there is no room for it. The peer times out and starts again. */
+  #findOrStartTransfer(peer: Header, wanted: PageCursor, now: number): Transfer | undefined {
+    const existing = this.#transfers.get(peer.instance);
+    if (existing?.listingId === wanted.listing) return existing;
 
-    const hasRoom = existing !== undefined || this.#listings.size < MAX_LISTINGS;
+    const hasRoom = existing !== undefined || this.#transfers.size < MAX_TRANSFERS;
     if (wanted.from !== FIRST_PAGE || !hasRoom) return undefined;
 
-    const keys = this.#states.listSharedWith(peer.region);
-    const listing = { id: wanted.listing, keys, usedAt: now };
-    this.#listings.set(peer.instance, listing);
-    return listing;
+    const listing = this.#states.listSharedWith(peer.region);
+    const transfer = { listingId: wanted.listing, listing, usedAt: now };
+    this.#transfers.set(peer.instance, transfer);
+    return transfer;
   }
 }

@@ -30,7 +30,7 @@ export class SaveProgress {
 
   /** By instance id: the writes up to this version are in some file, or their miss is recorded already. */
   #checkedVersions = new Map<string, number>();
-  /** `pagesApplied` at the last check. */
+  /** The number of peers' pages that had been copied into the store at the last check. */
   #checkedPages = 0;
 
   constructor(replica: Replica, stateTransfer: StateTransfer) {
@@ -47,7 +47,7 @@ export class SaveProgress {
     return this.#fileVersions.get(instance) ?? 0;
   }
 
-  /** Looks for misses since the last check, and returns the result. */
+  /** Looks for misses since the last check, and returns the health of the file. */
   checkHealth(): FileHealth {
     const { pagesApplied } = this.#stateTransfer;
     let hasMissed = pagesApplied !== this.#checkedPages;

@@ -36,8 +36,11 @@ const DELTA_BYTES = 8_192;
 
 const KEYS_PER_SNAPSHOT_LINE = 1_000;
 
+/** A line must have the states of all its keys, however many bytes they take. */
+const NO_SIZE_LIMIT = Number.POSITIVE_INFINITY;
+
 /** A save must end although new writes keep coming. If 100 were pending at its start, it follows 200 later ones. */
-const MAX_LATER_WRITES = 2;
+const LATER_WRITES_PER_PENDING = 2;
 
 /** The fields of a header that mean nothing in a file. */
 const BLANK_HEADER = {
@@ -62,7 +65,7 @@ interface SaveGoal {
 export class SavedGossip implements SavedLines {
   readonly #context: NodeContext;
   readonly #options: SavedGossipOptions;
-  readonly #rows: StoreSaver;
+  readonly #rowSaver: StoreSaver;
   readonly #bytes = new ByteWriter();
   readonly #progress: SaveProgress;
   #nextSequence = 0;
@@ -70,7 +73,7 @@ export class SavedGossip implements SavedLines {
   constructor(context: NodeContext, options: SavedGossipOptions) {
     this.#context = context;
     this.#options = options;
-    this.#rows = new StoreSaver(context.store, options.clock, {
+    this.#rowSaver = new StoreSaver(context.store, options.clock, {
       savesKeys: false,
       savesExpired: false,
     });
@@ -112,7 +115,7 @@ export class SavedGossip implements SavedLines {
     // A take without a record changes only counts, and the registers cover those.
     const changesOnlyCounts = command.kind === "take" && !command.record;
     if (!changesOnlyCounts) {
-      this.#rows.markCommand(command);
+      this.#rowSaver.markCommand(command);
     }
   }
 
@@ -120,24 +123,25 @@ export class SavedGossip implements SavedLines {
     const isBroken = this.#progress.checkHealth() === "broken";
     // During a state transfer, the next page would outdate the snapshot at once.
     const canRepair = isBroken && !this.#options.stateTransfer.isRunning;
-    return canRepair || this.#rows.needsSnapshot;
+    return canRepair || this.#rowSaver.needsSnapshot;
   }
 
   /** Yields the lines that bring the present file up to date. */
   *changes(): Generator<string, void> {
-    yield* this.#rows.changes();
+    yield* this.#rowSaver.changes();
 
-    // A busy key keeps moving to the end of its node's log, and loading can compact only after it has reached that end.
-    // So save each log to its end, unless new writes arrive nearly as fast as they are saved.
+    // Each node has a log of its writes, in which a busy key keeps moving to the end. If the file stops short of that
+    // end, loading cannot remove the node's old registers. So save each log to its end, unless new writes arrive nearly
+    // as fast as they are saved.
     let goals = this.#options.replica.listed().map((node): SaveGoal => {
       const unsaved = node.version - Math.max(this.#progress.versionOf(node), node.lowWatermark);
-      return { node, maxVersion: node.version + MAX_LATER_WRITES * unsaved };
+      return { node, maxVersion: node.version + LATER_WRITES_PER_PENDING * unsaved };
     });
 
     // The store is in use between two lines, so a goal that was reached is dropped before new writes can reopen it.
-    while (goals.some((goal) => this.#isUnreached(goal))) {
+    while (goals.some((goal) => this.#hasWritesToSave(goal))) {
       const line = this.#writeRegistersLine("next");
-      goals = goals.filter((goal) => this.#isUnreached(goal));
+      goals = goals.filter((goal) => this.#hasWritesToSave(goal));
       yield line;
     }
   }
@@ -148,19 +152,19 @@ export class SavedGossip implements SavedLines {
     yield this.#writeRegistersLine("first");
     yield* this.changes();
 
-    for (const { policy, keys } of this.#options.states.list()) {
-      for (let from = 0; from < keys.length; from += KEYS_PER_SNAPSHOT_LINE) {
-        const chunk = keys.slice(from, from + KEYS_PER_SNAPSHOT_LINE);
-        yield this.#writeStatesLine([{ policy, keys: chunk }]);
+    for (const { policy, names } of this.#options.states.list()) {
+      for (let from = 0; from < names.length; from += KEYS_PER_SNAPSHOT_LINE) {
+        const chunk = names.slice(from, from + KEYS_PER_SNAPSHOT_LINE);
+        yield this.#writeStatesLine([{ policy, names: chunk }]);
       }
     }
-    yield* this.#rows.snapshot();
+    yield* this.#rowSaver.snapshot();
 
     this.#progress.endSnapshot();
     yield this.#writeRegistersLine("last");
   }
 
-  #isUnreached({ node, maxVersion }: SaveGoal): boolean {
+  #hasWritesToSave({ node, maxVersion }: SaveGoal): boolean {
     const isGone = node.isForgotten || this.#options.replica.find(node.instance) !== node;
     return !isGone && this.#progress.versionOf(node) < Math.min(node.version, maxVersion);
   }
@@ -172,7 +176,7 @@ export class SavedGossip implements SavedLines {
 
     const { deltas } = replica.deltaWriter.write(writer, this.#progress.versions);
     const keys = this.#progress.recordDeltas(deltas);
-    writer.page(this.#createPageHead(), states.readCounted(keys), Number.POSITIVE_INFINITY);
+    writer.page(this.#createPageHead(), states.readRecords(keys), NO_SIZE_LIMIT);
     return this.#endLine(mark, writer);
   }
 
@@ -181,7 +185,7 @@ export class SavedGossip implements SavedLines {
     const states = this.#options.states.read(listing);
     const writer = this.#startMessage();
     writer.end();
-    writer.page(this.#createPageHead(), states, Number.POSITIVE_INFINITY);
+    writer.page(this.#createPageHead(), states, NO_SIZE_LIMIT);
     return this.#endLine("next", writer);
   }
 

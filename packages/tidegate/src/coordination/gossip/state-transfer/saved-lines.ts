@@ -35,7 +35,8 @@ export function loadLines(
   context: NodeContext,
   replica: Replica,
 ): string | undefined {
-  // Older lines may have keys that were reset since, and registers of nodes that are forgotten.
+  // Skip the lines before the last snapshot. They may have keys that were reset since, and registers of "forgotten"
+  // nodes: those that ended long ago, and whose units remain only in the states.
   const snapshot = findLastSnapshot(allLines);
   const lines = allLines.slice(snapshot.from);
 
@@ -44,8 +45,8 @@ export function loadLines(
   const forgotten = closeForgottenNodes(context, replica);
 
   // If the node restarted with less memory, drop the registers so that they do not evict the states.
-  const isFull = context.keys.roomForKeys < 1;
-  if (isFull) {
+  const isMemoryFull = context.keys.roomForKeys < 1;
+  if (isMemoryFull) {
     for (const node of replica.nodes()) {
       context.keys.compact(node, node.version);
     }
@@ -56,7 +57,8 @@ export function loadLines(
     replica.remove(node);
   }
 
-  replica.catchUp.recordCopy({ isComplete: snapshot.isWhole && !isFull && states.isComplete });
+  const isComplete = snapshot.isWhole && !isMemoryFull && states.isComplete;
+  replica.catchUp.recordCopy({ isComplete });
   return states.fault;
 }
 
@@ -65,17 +67,17 @@ function findLastSnapshot(lines: readonly string[]): { from: number; isWhole: bo
   let from = 0;
   let isWhole = false;
   let openSnapshotAt: number | undefined;
-  let expected = 0;
+  let expectedSequence = 0;
 
   for (const [index, line] of lines.entries()) {
     const [sequence, mark] = line.split(" ", 2);
     // Each start of the node counts from 0 again.
-    const followsMissingLine = Number(sequence) !== expected && sequence !== "0";
+    const followsMissingLine = Number(sequence) !== expectedSequence && sequence !== "0";
     if (followsMissingLine) {
       openSnapshotAt = undefined;
       isWhole = false;
     }
-    expected = Number(sequence) + 1;
+    expectedSequence = Number(sequence) + 1;
 
     if (mark === "first") {
       openSnapshotAt = index;
@@ -159,7 +161,10 @@ export function tryEach(
   return fault;
 }
 
-/** A state may include a reset whose write a crash has cut off the file, and that no peer has received. */
+/**
+ * A crash may have cut off the lines with the last writes. If one of those was a reset that no peer has received, a
+ * state that already includes it disagrees with the rest of the cluster.
+ */
 function mayIncludeLostReset({ digest, page }: SavedMessage, replica: Replica): boolean {
   const hasLostWrites = digest.some(({ instance, version }) => {
     return version > replica.versionOf(instance);

@@ -40,6 +40,7 @@ class Merge {
   /** The addresses of the peers that were merged while the number of gaps was `#gapCount`. */
   readonly #mergedPeers = new Set<string>();
   #gapCount = 0;
+  /** Whether a peer had a higher count than ours for some key, and whether one had a lower count. */
   #hasHigher = false;
   #hasLower = false;
 
@@ -88,9 +89,9 @@ export class StateTransfer {
   #transfer: PageClient | undefined;
   #lastListingId = 0;
   #pagesApplied = 0;
-  #hasCompleted = false;
-  /** When a peer first answered while this node had a gap. */
-  #lacksSince = Number.POSITIVE_INFINITY;
+  #hasHadExactTransfer = false;
+  /** When a peer first answered while this node had a gap. Infinity until then. */
+  #firstAnswerInGapAt = Number.POSITIVE_INFINITY;
 
   constructor(context: NodeContext, options: StateTransferOptions) {
     this.#context = context;
@@ -106,8 +107,8 @@ export class StateTransfer {
   }
 
   /** Whether a whole transfer from a peer with all counts has ever arrived. */
-  get hasCompleted(): boolean {
-    return this.#hasCompleted;
+  get hasHadExactTransfer(): boolean {
+    return this.#hasHadExactTransfer;
   }
 
   /** Whether the states of a peer that lacks counts too have been merged. */
@@ -124,7 +125,7 @@ export class StateTransfer {
       this.#transfer = undefined;
     }
     if (this.#transfer !== undefined) {
-      // This keeps the peers from compacting the writes of keys that are newer than the listing.
+      // Report that we are still catching up, so that the peers keep the writes of keys that the source has not listed.
       catchUp.recordTruncation(now);
       return this.#transfer.isPageDue(now) ? [this.#transfer.source.address] : [];
     }
@@ -156,31 +157,32 @@ export class StateTransfer {
     if (!catchUp.lacksCounts) return false;
 
     // For a while, even an answer without a page counts as progress, because the peer may be serving other nodes.
-    this.#lacksSince = Math.min(this.#lacksSince, now);
-    if (header.hasAllCounts && now - this.#lacksSince < MAX_BUSY_US) {
+    this.#firstAnswerInGapAt = Math.min(this.#firstAnswerInGapAt, now);
+    if (header.hasAllCounts && now - this.#firstAnswerInGapAt < MAX_BUSY_US) {
       catchUp.recordProgress(now);
     }
 
     const transfer = this.#transfer;
     if (transfer?.source.instance === header.instance) {
-      return this.#continue(transfer, ack, now);
+      return this.#continueTransfer(transfer, ack, now);
     }
 
     this.#merge.restartIfOutdated(catchUp.gapCount);
-    if (!this.#isBestSource(ack, now)) return false;
+    if (!this.#shouldCopyFrom(ack, now)) return false;
 
-    this.#start(ack, now);
+    this.#startTransfer(ack, now);
     return true;
   }
 
-  #isBestSource({ header, versions }: ReceivedMessage, now: number): boolean {
+  #shouldCopyFrom({ header, versions }: ReceivedMessage, now: number): boolean {
     if (this.hasMerged(header.address) && !header.hasAllCounts) return false;
-    if (this.#transfer !== undefined && !this.#isBetterThan(this.#transfer, header)) return false;
+    if (this.#transfer !== undefined && !this.#shouldSwitchSource(this.#transfer, header))
+      return false;
 
     // Prefer a peer in this region, because other regions lack our counts of regional policies.
     const isFar = header.region !== this.#context.region;
     const mayFindNearPeer =
-      now - this.#lacksSince < this.#context.horizonUs ||
+      now - this.#firstAnswerInGapAt < this.#context.horizonUs ||
       this.#options.peers.near().some((address) => !this.hasMerged(address));
     if (isFar && mayFindNearPeer) return false;
 
@@ -188,7 +190,7 @@ export class StateTransfer {
   }
 
   /** We abandon a running transfer if its source is gone, or to get exact counts in place of merged ones. */
-  #isBetterThan(running: PageClient, candidate: Header): boolean {
+  #shouldSwitchSource(running: PageClient, candidate: Header): boolean {
     const isUnreachable = ({ instance }: Header) => {
       return this.#options.replica.find(instance)?.liveness.isUnreachable === true;
     };
@@ -204,11 +206,13 @@ export class StateTransfer {
     return this.#options.replica.listed().every((node) => {
       if (node.isForgotten) return true;
       const peerVersion = peerVersions.get(node.instance) ?? 0;
-      return peerVersion >= node.loggedAfter && (node.log.size === 0 || peerVersion > 0);
+      const hasCompactedWrites = peerVersion >= node.loggedAfter;
+      const listsNodeIfNeeded = node.log.size === 0 || peerVersion > 0;
+      return hasCompactedWrites && listsNodeIfNeeded;
     });
   }
 
-  #start(ack: ReceivedMessage, now: number): void {
+  #startTransfer(ack: ReceivedMessage, now: number): void {
     const { replica, states } = this.#options;
     this.#lastListingId += 1;
     const ourKeys = states.listSharedWith(ack.header.region);
@@ -217,7 +221,7 @@ export class StateTransfer {
   }
 
   /** Handles an answer from the source of the running transfer. Returns whether it had a page that is not the last. */
-  #continue(transfer: PageClient, ack: ReceivedMessage, now: number): boolean {
+  #continueTransfer(transfer: PageClient, ack: ReceivedMessage, now: number): boolean {
     const page = transfer.receive(ack, now);
     if (page === undefined || !this.#coversOurWrites(ack.versions)) return false;
 
@@ -237,7 +241,7 @@ export class StateTransfer {
 
   #finishExactTransfer(transfer: PageClient): void {
     transfer.clearUnsentKeys();
-    this.#hasCompleted = true;
+    this.#hasHadExactTransfer = true;
 
     const hasNewGap = transfer.gapCount !== this.#options.replica.catchUp.gapCount;
     if (!hasNewGap) {
@@ -247,7 +251,7 @@ export class StateTransfer {
 
   #closeGaps(): void {
     this.#options.replica.catchUp.recordCopy({ isComplete: true });
-    this.#lacksSince = Number.POSITIVE_INFINITY;
+    this.#firstAnswerInGapAt = Number.POSITIVE_INFINITY;
     this.#merge.clear();
   }
 }

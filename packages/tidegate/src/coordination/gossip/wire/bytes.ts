@@ -53,7 +53,7 @@ export class ByteWriter {
     let at = this.length;
     let left = value;
     while (left >= 0x80) {
-      // The operator keeps the lowest bits of any safe integer. With %, V8 would call a function for large ones.
+      // `|` keeps the lowest bits even of a number above 32 bits, and is faster than `%`.
       bytes[at++] = left | 0x80;
       // A shift is faster than a division, but works only on 32 bits.
       left = left < 0x8000_0000 ? left >>> 7 : Math.floor(left / 0x80);
@@ -140,10 +140,10 @@ export class ByteWriter {
     this.length += this.#bytes.write(value, this.length, encoding);
   }
 
-  #makeRoom(min: number): void {
-    if (this.length + min <= this.#bytes.length) return;
+  #makeRoom(byteCount: number): void {
+    if (this.length + byteCount <= this.#bytes.length) return;
 
-    const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + min));
+    const bytes = Buffer.alloc(Math.max(2 * this.#bytes.length, this.length + byteCount));
     bytes.set(this.written);
     this.#bytes = bytes;
   }

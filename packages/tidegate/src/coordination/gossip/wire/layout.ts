@@ -48,11 +48,11 @@ export const NO_NEXT_PAGE = 0;
 export const INSTANCE_BYTES = 8;
 
 /** The longest address and region, in UTF-16 code units. */
-export const MAX_ADDRESS = 512;
-export const MAX_REGION = 64;
+export const MAX_ADDRESS_LENGTH = 512;
+export const MAX_REGION_LENGTH = 64;
 
 /** The longest name of a policy: a name, a slash and a unit. */
-export const MAX_POLICY = 64 + 1 + 64;
+export const MAX_POLICY_LENGTH = 64 + 1 + 64;
 
 /** Larger ages are sent as this one. It is longer than any window, and means "never". */
 export const MAX_AGE_MS = 4_000_000_000_000;

@@ -33,7 +33,7 @@ export class MessageWriter {
   readonly #maxBytes: number;
   readonly #peerDigest: readonly DigestEntry[];
   /** The length beyond which the message is full. */
-  #fullAt: number;
+  #fullAtBytes: number;
 
   /**
    * @param writer is cleared first. Messages that are written one after another can share it.
@@ -52,7 +52,7 @@ export class MessageWriter {
     this.#now = now;
     this.#maxBytes = maxBytes;
     this.#peerDigest = peerDigest;
-    this.#fullAt = maxBytes;
+    this.#fullAtBytes = maxBytes;
 
     writer.clear();
     writeHeader(writer, header);
@@ -64,7 +64,7 @@ export class MessageWriter {
   }
 
   get isFull(): boolean {
-    return this.#writer.length > this.#fullAt;
+    return this.#writer.length > this.#fullAtBytes;
   }
 
   /** Writes our version of each node, from which the receiver can tell which writes we lack. */
@@ -82,7 +82,7 @@ export class MessageWriter {
     }
 
     // In a large cluster, the digest alone could fill a small message, so it does not count.
-    this.#fullAt = writer.length + this.#maxBytes;
+    this.#fullAtBytes = writer.length + this.#maxBytes;
   }
 
   /**
@@ -109,7 +109,7 @@ export class MessageWriter {
 
       writer.number(version - previousVersion);
       writer.signed(register.id - previousId);
-      this.#register(register, version);
+      this.#writeRegister(register, version);
       previousVersion = version;
       previousId = register.id;
       return true;
@@ -133,13 +133,13 @@ export class MessageWriter {
   }
 
   /** Adds a page of a state transfer. It takes states until the message has `fullAt` bytes, but at least one. */
-  page(head: NewPage, states: Iterator<KeyState>, fullAt = this.#fullAt): void {
+  page(head: NewPage, states: Iterator<KeyState>, fullAt = this.#fullAtBytes): void {
     const forgottenAgeMs = this.#ageMs(head.forgottenAsOf);
     writePage(this.#writer, { ...head, forgottenAgeMs }, states, fullAt);
   }
 
   /** Writes the latest values of a register, as its log entry with this version. */
-  #register(register: Register, version: number): void {
+  #writeRegister(register: Register, version: number): void {
     const writer = this.#writer;
     const { id, key, limitCount, reset, windows } = register;
 
@@ -147,7 +147,7 @@ export class MessageWriter {
     const hasAge = isFirstWrite || this.#now - register.updatedAt > MIN_SENT_AGE_US;
     const hasIds = isFirstWrite && register.ids.text !== "";
     const hasWindows = windows.length > 0;
-    const hasReset = reset !== undefined && this.#mayPeerLack(register.node, reset.version);
+    const hasReset = reset !== undefined && this.#mayPeerLackReset(register.node, reset.version);
     writer.byte(
       (limitCount - 1) |
         (hasAge ? REGISTER_FLAGS.hasAge : 0) |
@@ -159,6 +159,7 @@ export class MessageWriter {
     if (isFirstWrite) {
       writer.repeatedString(key.policyName);
       writer.string(key.name);
+      // Even a first entry carries the latest values. This tells their version.
       writer.number(register.version - version);
       writer.byte(register.life);
     }
@@ -170,7 +171,7 @@ export class MessageWriter {
     for (let index = 0; index < limitCount; index += 1) {
       writer.byte(register.levelOf(index));
     }
-    if (hasWindows) this.#windows(windows);
+    if (hasWindows) this.#writeWindows(windows);
     if (hasReset) writeReset(writer, reset);
   }
 
@@ -180,17 +181,18 @@ export class MessageWriter {
    * without the reset. So we repeat a reset until the peer's low watermark has passed it. The peer then has the reset,
    * or has compacted the register and would ignore it.
    */
-  #mayPeerLack({ instance }: Writer, version: number): boolean {
+  #mayPeerLackReset({ instance }: Writer, version: number): boolean {
     const entry = this.#peerDigest.find((entry) => entry.instance === instance);
     return version > (entry?.lowWatermark ?? 0);
   }
 
-  #windows(windows: readonly WindowCount[]): void {
+  #writeWindows(windows: readonly WindowCount[]): void {
     const writer = this.#writer;
     writer.number(windows.length);
     for (const { startedAt, present, before } of windows) {
       writer.number(this.#ageMs(startedAt));
       if (present === ALL_UNITS) {
+        // The short form: all units are in the present window, so no count follows.
         writer.optional(undefined);
       } else {
         writer.optional(Math.max(clampUnits(present), 0));

@@ -89,7 +89,10 @@ export interface Delta {
   readonly loggedAfter: number;
   /** Whether the sender has no writes after `to`. */
   readonly isComplete: boolean;
-  /** At least `to`. Until the receiver has this version, it may lack writes that replaced some before `to`. */
+  /**
+   * Until the receiver has this version, some of its registers may look idle although they were written again. If the
+   * sender has the version 90 and the delta ends at 50, it is 90.
+   */
   readonly consistentFrom: number;
   /** The time since the sender's copy was last known to be complete. */
   readonly ageUs: number;
@@ -100,8 +103,8 @@ export interface ReceivedRegister {
   readonly version: number;
   /** The version of the register's first write. */
   readonly id: number;
-  /** Only the first write has them. */
-  readonly names: ReceivedNames | undefined;
+  /** The names of policy and key, with the other fields that only a first write has. */
+  readonly names: RegisterIntroduction | undefined;
   /** The time since the write. It may be 0 if that was a few seconds ago at most. */
   readonly ageUs: number;
   /** The running total, less refunds. */
@@ -116,7 +119,7 @@ export interface ReceivedRegister {
 }
 
 /** The fields that introduce a register. */
-export interface ReceivedNames {
+export interface RegisterIntroduction {
   readonly policy: string;
   readonly key: string;
   /** The sender keeps only the latest values of a register, so even a first write has those. This is their version. */

@@ -15,11 +15,11 @@ import {
   KINDS,
   LIMITS_MASK,
   MAGIC,
-  MAX_ADDRESS,
+  MAX_ADDRESS_LENGTH,
   MAX_AGE_MS,
-  MAX_POLICY,
+  MAX_POLICY_LENGTH,
   MAX_READ_VERSION,
-  MAX_REGION,
+  MAX_REGION_LENGTH,
   MESSAGE_VERSION,
   REGISTER_FLAGS,
 } from "./layout.ts";
@@ -29,9 +29,9 @@ import type {
   Header,
   Message,
   PageCursor,
-  ReceivedNames,
   ReceivedRegister,
   ReceivedWindow,
+  RegisterIntroduction,
 } from "./message.ts";
 import { readPage, readPageWithoutStates, readTotal, type StatePage } from "./state-page.ts";
 
@@ -43,6 +43,9 @@ const FIXED_HEADER_BYTES = 5;
 
 /** A window has at least its age and one count. */
 const MIN_WINDOW_BYTES = 2;
+
+/** The ids of all limits of a policy. Each may take as much room as a policy's name. */
+const MAX_LIMIT_IDS_LENGTH = MAX_LIMITS * MAX_POLICY_LENGTH;
 
 const NO_WINDOWS: readonly ReceivedWindow[] = [];
 
@@ -91,10 +94,10 @@ function readHeader(reader: ByteReader): Header {
     declinesPush: hasFlag(flags, HEADER_FLAGS.declinesPush),
     hasAllCounts: hasFlag(flags, HEADER_FLAGS.hasAllCounts),
     instance: readInstance(reader),
-    address: reader.string(MAX_ADDRESS),
-    region: reader.string(MAX_REGION),
-    to: reader.string(MAX_ADDRESS),
-    askedAddress: reader.string(MAX_ADDRESS),
+    address: reader.string(MAX_ADDRESS_LENGTH),
+    region: reader.string(MAX_REGION_LENGTH),
+    to: reader.string(MAX_ADDRESS_LENGTH),
+    askedAddress: reader.string(MAX_ADDRESS_LENGTH),
     timestamp: reader.number(),
     echo: reader.number(),
     wanted: readPageCursor(reader),
@@ -133,8 +136,8 @@ function readDeltas(reader: ByteReader): { deltas: Delta[]; isTruncated: boolean
 function readDelta(reader: ByteReader): Delta {
   const instance = readInstance(reader);
   const hasLeft = reader.boolean();
-  const address = reader.string(MAX_ADDRESS);
-  const region = reader.string(MAX_REGION);
+  const address = reader.string(MAX_ADDRESS_LENGTH);
+  const region = reader.string(MAX_REGION_LENGTH);
   const from = readVersion(reader);
   const loggedAfter = readVersion(reader);
 
@@ -179,14 +182,15 @@ function readRegisters(reader: ByteReader, from: number): ReceivedRegister[] {
 function readRegister(reader: ByteReader, version: number, id: number): ReceivedRegister {
   const flags = reader.byte();
   const isFirstWrite = id === version;
-  const names = isFirstWrite ? readNames(reader, version, flags) : undefined;
+  const names = isFirstWrite ? readIntroduction(reader, version, flags) : undefined;
   const ageUs = hasFlag(flags, REGISTER_FLAGS.hasAge) ? readAgeUs(reader) : 0;
 
   const units = reader.signed();
   if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
   const demand = reader.byte();
 
-  const levels = new Array<number>((flags & LIMITS_MASK) + 1);
+  const limitCount = (flags & LIMITS_MASK) + 1;
+  const levels = new Array<number>(limitCount);
   for (let index = 0; index < levels.length; index += 1) {
     levels[index] = reader.byte();
   }
@@ -199,14 +203,19 @@ function readRegister(reader: ByteReader, version: number, id: number): Received
   return { version, id, names, ageUs, units, demand, levels, reset, windows };
 }
 
-function readNames(reader: ByteReader, firstVersion: number, flags: number): ReceivedNames {
-  const policy = reader.repeatedString(MAX_POLICY);
+function readIntroduction(
+  reader: ByteReader,
+  firstVersion: number,
+  flags: number,
+): RegisterIntroduction {
+  const policy = reader.repeatedString(MAX_POLICY_LENGTH);
   const key = reader.string(MAX_COUNTED);
-  const version = firstVersion + readVersion(reader);
+  const versionsSinceFirst = readVersion(reader);
+  const version = firstVersion + versionsSinceFirst;
   const life = reader.byte();
   if (!hasFlag(flags, REGISTER_FLAGS.hasIds)) return { policy, key, version, life };
 
-  const ids = parseLimitIds(reader.repeatedString(MAX_LIMITS * MAX_POLICY));
+  const ids = parseLimitIds(reader.repeatedString(MAX_LIMIT_IDS_LENGTH));
   return { policy, key, version, life, ids };
 }
 

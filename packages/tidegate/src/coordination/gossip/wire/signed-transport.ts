@@ -43,7 +43,10 @@ export function withSignatures(
   let hasWarnedOfVersion = false;
 
   /** Passes a valid message to `read`, or returns the reason to reject it. */
-  function deliver(bytes: Uint8Array, read: (message: Uint8Array) => void): Rejection | undefined {
+  function verifyAndRead(
+    bytes: Uint8Array,
+    read: (message: Uint8Array) => void,
+  ): Rejection | undefined {
     if (bytes.length > maxBytes) return "too-large";
 
     const version = versionOf(bytes);
@@ -77,7 +80,7 @@ export function withSignatures(
   return {
     open(read) {
       const receive = (bytes: Uint8Array): boolean => {
-        const reason = deliver(bytes, read);
+        const reason = verifyAndRead(bytes, read);
         if (reason === undefined) return true;
 
         reportRejection(reason, bytes.length);

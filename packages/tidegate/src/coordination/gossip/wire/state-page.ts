@@ -19,20 +19,20 @@ import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { Total } from "../counts/cut.ts";
 import type { KeyCount } from "../counts/key-counts.ts";
 import { type ByteReader, type ByteWriter, clampUnits, MalformedMessage } from "./bytes.ts";
-import { COUNT_FORMS, MAX_POLICY, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
+import { COUNT_FORMS, MAX_POLICY_LENGTH, NO_NEXT_PAGE, STATE_MARKS } from "./layout.ts";
 
 /** A page of this many states takes about 5 ms to write or to apply. */
-const MAX_STATES = 2_000;
+const MAX_STATES_PER_PAGE = 2_000;
 
 /** The longest string that describes one limit, and all limits of a key. */
-const MAX_LIMIT_TEXT = 400;
-const MAX_LIMITS_TEXT = MAX_LIMIT_TEXT * MAX_LIMITS;
+const MAX_CHARS_PER_LIMIT = 400;
+const MAX_LIMITS_CHARS = MAX_CHARS_PER_LIMIT * MAX_LIMITS;
 
 /** A bucket's arithmetic multiplies its capacity by its refill. Up to this product, doubles keep it exact. */
 const MAX_EXACT_PRODUCT = 2 ** 52;
 
-/** Bounds for the counts that a key keeps of limits that are not in force. */
-const MAX_INACTIVE = 2 * MAX_LIMITS;
+/** After a change of its limits, a key keeps the counts of the old ones: they are "inactive". */
+const MAX_INACTIVE_COUNTS = 2 * MAX_LIMITS;
 const MIN_INACTIVE_BYTES = 4;
 
 export interface PageHead {
@@ -73,12 +73,12 @@ export function emptyCount(limits: readonly CompiledLimit[]): KeyCount {
   return { limits, numbers: new Float64Array(widthOf(limits)), at: 0 };
 }
 
-/** Writes states until the writer has `fullAt` bytes, but at least one, so that a transfer always advances. */
+/** Writes states until the writer has `fullAtBytes` bytes, but at least one, so that a transfer always advances. */
 export function writePage(
   writer: ByteWriter,
   head: PageHead,
   states: Iterator<KeyState>,
-  fullAt: number,
+  fullAtBytes: number,
 ): void {
   writeWhole(writer, head.wallUs);
   writeWhole(writer, head.forgottenAgeMs);
@@ -89,7 +89,7 @@ export function writePage(
   let written = 0;
   let next = states.next();
   while (!next.done) {
-    const isFull = written >= MAX_STATES || writer.length >= fullAt;
+    const isFull = written >= MAX_STATES_PER_PAGE || writer.length >= fullAtBytes;
     if (isFull && written > 0) break;
 
     writer.byte(STATE_MARKS.state);
@@ -154,7 +154,7 @@ function writeState(writer: ByteWriter, state: KeyState): void {
 }
 
 function readState(reader: ByteReader): KeyState {
-  const policy = reader.repeatedString(MAX_POLICY);
+  const policy = reader.repeatedString(MAX_POLICY_LENGTH);
   const key = reader.string(MAX_COUNTED);
   const unpublished = reader.signed();
 
@@ -196,6 +196,7 @@ function writeMetadata(writer: ByteWriter, { inactive, merged, inactiveUntil }: 
     writeCount(writer, { limits: [limit], numbers, at: 0 });
   }
 
+  // `merged` is one upper bound for all such counts that found no room in the list.
   writeWhole(writer, merged.units);
   writeWhole(writer, merged.from);
   writeWhole(writer, merged.until);
@@ -203,11 +204,14 @@ function writeMetadata(writer: ByteWriter, { inactive, merged, inactiveUntil }: 
 }
 
 function readMetadata(reader: ByteReader): KeyMetadata {
-  const inactive = Array.from({ length: reader.count(MAX_INACTIVE, MIN_INACTIVE_BYTES) }, () => {
-    const id = reader.repeatedString(MAX_LIMITS_TEXT);
-    const { limits, numbers } = readCount(reader);
-    return { id, limit: limits[0]!, numbers, entries: undefined };
-  });
+  const inactive = Array.from(
+    { length: reader.count(MAX_INACTIVE_COUNTS, MIN_INACTIVE_BYTES) },
+    () => {
+      const id = reader.repeatedString(MAX_LIMITS_CHARS);
+      const { limits, numbers } = readCount(reader);
+      return { id, limit: limits[0]!, numbers, entries: undefined };
+    },
+  );
 
   const merged = { units: reader.number(), from: reader.number(), until: reader.number() };
   return { ...NO_METADATA, inactive, merged, inactiveUntil: reader.number() };
@@ -222,7 +226,7 @@ function writeCount(writer: ByteWriter, { limits, numbers, at }: KeyCount): void
 }
 
 function readCount(reader: ByteReader): KeyCount {
-  const limits = parseLimitsCached(reader.repeatedString(MAX_LIMITS_TEXT));
+  const limits = parseLimitsCached(reader.repeatedString(MAX_LIMITS_CHARS));
   const count = emptyCount(limits);
   for (let at = 0; at < count.numbers.length; at += 1) {
     count.numbers[at] = reader.number();

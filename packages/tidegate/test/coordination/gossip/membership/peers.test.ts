@@ -176,9 +176,9 @@ test("this node's own address in the member list is ignored, and checked again a
   peers.addOwnAddress("other:1", 0);
   peers.refresh(100_000);
   assert.equal(cluster.nodes, 1);
-  assert.deepEqual(peers.startOwnAddressChecks(59 * SECOND), []);
-  assert.deepEqual(peers.startOwnAddressChecks(61 * SECOND), ["vip:1"]);
-  assert.deepEqual(peers.startOwnAddressChecks(61 * SECOND), [], "once a minute");
+  assert.deepEqual(peers.takeOwnAddressesToCheck(59 * SECOND), []);
+  assert.deepEqual(peers.takeOwnAddressesToCheck(61 * SECOND), ["vip:1"]);
+  assert.deepEqual(peers.takeOwnAddressesToCheck(61 * SECOND), [], "once a minute");
   peers.refresh(61 * SECOND);
   assert.equal(cluster.nodes, 1, "until the check, the address stays this node's");
 });
