@@ -1027,7 +1027,8 @@ if nextKey or list and list[commandAt] then
                       local at2 = policyAt2 + policies[policyAt2]
                       while policies[at2] ~= nil and policies[at2] ~= '' do
                         position = position + 1
-                        byKey[position], checksByKey[position] = policy, policies[at2]
+                        byKey[position] = policy
+                        if policies[at2] then checksByKey[position] = policies[at2] end
                         at2 = at2 + 1
                       end
                       policyAt2 = at2 + 1
@@ -1057,7 +1058,7 @@ if nextKey or list and list[commandAt] then
                         run = F[70] -- Reservations.settle
                         break
                       elseif letter == 'c' then
-                        run = F[139] -- TakeOrCharge.run
+                        run = F[138] -- TakeOrCharge.run
                         break
                       elseif letter == 'e' then
                         run = F[71] -- Reservations.extend
@@ -1066,13 +1067,13 @@ if nextKey or list and list[commandAt] then
                         run = F[98] -- Give.run
                         break
                       elseif letter == 'z' then
-                        run = F[123] -- ResetKey.run
+                        run = F[122] -- ResetKey.run
                         break
                       elseif letter == 'b' then
                         run = F[88] -- blockKey
                         break
                       elseif letter == 'u' then
-                        run = F[140] -- Usage.run
+                        run = F[139] -- Usage.run
                         break
                       end
                       run = F[89] -- peekKeys
@@ -1101,30 +1102,32 @@ if nextKey or list and list[commandAt] then
                     if changed[position] then
                       repeat
                         local key = changed[position]
-                        local value, neededUntil = key.policy.header, 0
-                        if key.metadata ~= key.policy.metadata then value, neededUntil = F[106](key) end -- Metadata.encodeHeader
-                        local limits = key.policy.limits
+                        local value, neededUntil
+                        repeat
+                          local header, neededUntil2 = key.policy.header, 0
+                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[106](key) end -- Metadata.encodeHeader
+                          local states, limits = '', key.policy.limits
+                          for index = 1, #limits do
+                            states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
+                          end
+                          local ledger = key.ledger
+                          if ledger and now < ledger.ends then
+                            local ledger2 = key.ledger
+                            local refunds = ledger2.refunds
+                            if refunds and type(refunds) ~= 'string' then refunds = F[120](refunds, key.policy) end -- Refunds.encode
+                            local ends = ledger2.ends
+                            local resetAt = ledger2.resetAt
+                            local entries = ledger2.entries
+                            local head = pack('<ddd', ends, resetAt, #entries / 40)
+                            local ledgerText = head .. ledger2.entries .. (refunds or '')
+                            value, neededUntil = header .. states .. ledgerText, ledger.ends > neededUntil2 and ledger.ends or neededUntil2
+                            break
+                          end
+                          value, neededUntil = header .. states .. (not ledger and key.endedLedger or ''), neededUntil2
+                        until true
+                        local latest, limits = 0, key.policy.limits
                         for index = 1, #limits do
-                          value = value .. pack(limits[index].algorithm.format, unpack(key.states[index]))
-                        end
-                        local ledger = key.ledger
-                        if not ledger then
-                          value = value .. (key.endedLedger or '')
-                        elseif now < ledger.ends then
-                          local ledger2 = key.ledger
-                          local refunds = ledger2.refunds
-                          if refunds and type(refunds) ~= 'string' then refunds = F[121](refunds, key.policy) end -- Refunds.encode
-                          local ends = ledger2.ends
-                          local resetAt = ledger2.resetAt
-                          local entries = ledger2.entries
-                          local head = pack('<ddd', ends, resetAt, #entries / 40)
-                          local ledgerText = head .. ledger2.entries .. (refunds or '')
-                          value = value .. ledgerText
-                          neededUntil = ledger.ends > neededUntil and ledger.ends or neededUntil
-                        end
-                        local latest, limits2 = 0, key.policy.limits
-                        for index = 1, #limits2 do
-                          local limit = limits2[index]
+                          local limit = limits[index]
                           local instant = limit.algorithm.unusedFrom(limit, key.states[index])
                           if instant > latest then latest = instant end
                         end
@@ -1282,7 +1285,7 @@ if nextKey or list and list[commandAt] then
                     local waits, units = details.waits, details.units
                     for index, limit in ipairs(key.policy.limits) do
                       local mark = units and key.states[index][limit.algorithm.mark] or 0
-                      if details.refunds and limit.isTokenBucket then mark = F[117](details.refunds[index], mark) end -- Refunds.markTaken
+                      if details.refunds and limit.isTokenBucket then mark = F[116](details.refunds[index], mark) end -- Refunds.markTaken
                       do
                         local waitUs = waits and waits[index] or 0
                         do
@@ -1368,7 +1371,9 @@ if nextKey or list and list[commandAt] then
                     local delays2, hasSharedDenial = nil, false
                     for index = 1, #parts do
                       local part = parts[index]
-                      local key = F[2](part.position) -- Keys.forChange
+                      local position = part.position
+                      local key = changed[position] or F[3](position, false) -- readKey
+                      changed[position] = key
                       local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
                       if options_waiter and not (delay and delay.waitUs > 0) then delay = F[72](options_waiter, index, delay) end -- yieldToOlder
                       if delay then
@@ -1384,7 +1389,9 @@ if nextKey or list and list[commandAt] then
                     if hasSharedDenial then
                       local byName, byPart = {}, {}
                       for index, part in ipairs(parts) do
-                        local key = F[2](part.position) -- Keys.forChange
+                        local position = part.position
+                        local key = changed[position] or F[3](position, false) -- readKey
+                        changed[position] = key
                         local name = string.match(key.name, '({[^}]*})[^}]*$')
                         local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
                         caller.waitUs = math.max(caller.waitUs, delays2[index] and delays2[index].waitUs or 0)
@@ -1606,7 +1613,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[120](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[119](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1704,7 +1711,8 @@ if nextKey or list and list[commandAt] then
                 end
               end
               F[21] = function(position) -- Keys.forPeek
-                local key = changed[position] or peeked[position] or F[3](position, true) -- readKey
+                if changed[position] then return changed[position] end
+                local key = peeked[position] or F[3](position, true) -- readKey
                 if not key.policy.hasEntries then peeked[position] = key end
                 return key
               end
@@ -2437,59 +2445,51 @@ if nextKey or list and list[commandAt] then
                       if missingBytes ~= 0 then partsAt = #value + 1 end
                       record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                     until true
-                    local recordedParts
-                    repeat
-                      if not record or record_status == 'U' then
-                        recordedParts = false
-                        break
-                      end
-                      local parts2, offset = { nil }, record_partsAt
-                      while offset <= #record_value do
-                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                        local answerAt = afterFlags - 8
-                        offset = answerAt + 8 * count
-                        local answer = string.sub(record_value, answerAt, offset - 1)
-                        parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
-                      end
-                      local hasTaken, byName = false, nil
-                      for index2 = 1, #parts2 do
-                        local recorded, part = parts2[index2], parts[index2]
-                        if byName or not part or KEYS[part.position] ~= recorded.keyName then
-                          byName = byName or F[69](parts) -- indexByKeyName
-                          part = byName[recorded.keyName]
-                        end
-                        if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part, true end
-                      end
-                      recordedParts = hasTaken and parts2
-                    until true
-                    if not recordedParts then
+                    if not record or record_status == 'U' then
                       isFound = false
                       break
                     end
-                    if record_status == 'A' then
-                      for index2 = 1, #recordedParts do
-                        local recorded = recordedParts[index2]
-                        if recorded.part then
+                    local isOpen, hasReserved = record_status == 'A', false
+                    local index2, offset = 1, record_partsAt
+                    while offset <= #record_value do
+                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                      local answerAt = afterFlags - 8
+                      local recorded_nextAt = answerAt + 8 * count
+                      if flags % 2 >= 1 then
+                        hasReserved = true
+                        local part
+                        repeat
+                          local likely = parts[index2]
+                          if likely and KEYS[likely.position] == keyName then
+                            part = likely
+                            break
+                          end
+                          parts.byKeyName = parts.byKeyName or F[69](parts) -- indexByKeyName
+                          part = parts.byKeyName[keyName]
+                        until true
+                        if part and isOpen then
                           repeat
-                            if not (recorded.flags % 16 >= 8) then break end
-                            local key = F[2](recorded.part.position) -- Keys.forChange
+                            if not (flags % 16 >= 8) then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- readKey
+                            changed[position2] = key
                             if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                            local periodStart = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
+                            local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
                             do
-                              local addedUnits = -recorded.cost
+                              local addedUnits = -cost
                               local ledger = key.ledger or F[16](key) -- Ledger.open
                               local entries, isHeld
                               repeat
                                 local entries2 = ledger.entries
                                 local ownEnd = record_ends + -record_ends % record_ttlUs
                                 local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset = 1, #entries2, 40 do
-                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                for offset2 = 1, #entries2, 40 do
+                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
                                   local isHold = name == '        '
                                   if isHold and ends == ownEnd and periodStart2 == periodStart then
                                     ownUnits = ownUnits + units
                                   elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
                                     otherHolds = otherHolds + (isHold and 1 or 0)
                                   end
                                 end
@@ -2504,11 +2504,13 @@ if nextKey or list and list[commandAt] then
                             end
                           until true
                           repeat
-                            local estimate, trueCost = recorded.cost, recorded.part.cost
-                            if not trueCost or trueCost == estimate then break end
-                            local key = F[2](recorded.part.position) -- Keys.forChange
-                            if trueCost > estimate then
-                              F[54](key, trueCost - estimate) -- KeyState.charge
+                            local trueCost = part.cost
+                            if not trueCost or trueCost == cost then break end
+                            local position2 = part.position
+                            local key = changed[position2] or F[3](position2, false) -- readKey
+                            changed[position2] = key
+                            if trueCost > cost then
+                              F[54](key, trueCost - cost) -- KeyState.charge
                               break
                             end
                             local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2516,20 +2518,66 @@ if nextKey or list and list[commandAt] then
                               local policy = key.policy
                               local marks, lacking
                               repeat
-                                if recorded.rules ~= policy.rules then
-                                  marks, lacking = F[113](recorded, policy) -- carryReceipt
+                                if rules ~= policy.rules then
+                                  local marks2, lacking2
+                                  repeat
+                                    local zeros = string.rep('\000', 512)
+                                    local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                    if not oldCounts then
+                                      marks2, lacking2 = nil
+                                      break
+                                    end
+                                    local oldLimits, oldWidth = {}, 0
+                                    for index3, count2 in ipairs(oldCounts) do
+                                      oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                    end
+                                    local oldMarks, oldLacking
+                                    repeat
+                                      local marks3 = { nil }
+                                      if flags % 4 >= 2 then
+                                        local lacking3 = {}
+                                        for index3 = 1, #oldLimits do
+                                          local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (oldWidth + 3 * index3 + 1))
+                                          marks3[index3], lacking3[index3] = mark, cost - units
+                                        end
+                                        oldMarks, oldLacking = marks3, lacking3
+                                        break
+                                      end
+                                      local countBefore = 1
+                                      for index3 = 1, #oldLimits do
+                                        local algorithm = oldLimits[index3].algorithm
+                                        marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                        countBefore = countBefore + algorithm.width
+                                      end
+                                      oldMarks, oldLacking = marks3, nil
+                                    until true
+                                    F[129](policy) -- Rules.nameLimits
+                                    local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                    local marks3, lacking3 = {}, {}
+                                    for index3, limit in ipairs(policy.limits) do
+                                      local count2 = kept[index3]
+                                      if count2 then
+                                        marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                        lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                      else
+                                        marks3[index3], lacking3[index3] = 0, cost
+                                      end
+                                    end
+                                    marks2, lacking2 = marks3, lacking3
+                                  until true
+                                  marks, lacking = marks2, lacking2
                                   break
                                 end
                                 local marks2, lacking2
                                 repeat
                                   local limits = policy.limits
                                   local width = policy.width
-                                  local answer, marks3 = recorded.answer, { nil }
-                                  if recorded.flags % 4 >= 2 then
+                                  local marks3 = { nil }
+                                  if flags % 4 >= 2 then
                                     local lacking3 = {}
                                     for index3 = 1, #limits do
-                                      local units, mark = unpackNumbers('<dd', answer, 1 + 8 * (width + 3 * index3 + 1))
-                                      marks3[index3], lacking3[index3] = mark, recorded.cost - units
+                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (width + 3 * index3 + 1))
+                                      marks3[index3], lacking3[index3] = mark, cost - units
                                     end
                                     marks2, lacking2 = marks3, lacking3
                                     break
@@ -2537,7 +2585,7 @@ if nextKey or list and list[commandAt] then
                                   local countBefore = 1
                                   for index3 = 1, #limits do
                                     local algorithm = limits[index3].algorithm
-                                    marks3[index3] = unpackNumbers('<d', answer, 1 + 8 * (countBefore + algorithm.mark - 1))
+                                    marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
                                     countBefore = countBefore + algorithm.width
                                   end
                                   marks2, lacking2 = marks3, nil
@@ -2552,7 +2600,7 @@ if nextKey or list and list[commandAt] then
                             until true
                             if receipt then
                               repeat
-                                local units = estimate - trueCost
+                                local units = cost - trueCost
                                 local ledger = key.ledger and F[16](key) -- Ledger.open
                                 if ledger and receipt_takenAt <= ledger.resetAt then break end
                                 for index3 = 1, #key.limits do
@@ -2565,7 +2613,7 @@ if nextKey or list and list[commandAt] then
                                       local limit2, state2 = key.limits[index3], key.states[index3]
                                       local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                       local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[116](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
                                       local returnsAt
                                       repeat
                                         if mark and refunds then
@@ -2582,16 +2630,16 @@ if nextKey or list and list[commandAt] then
                                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                                         local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
+                                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
                                         do
                                           local refunds2 = key.ledger.refunds[index3]
-                                          local position2 = hasMark and mark or newestMark - givenUs
+                                          local position3 = hasMark and mark or newestMark - givenUs
                                           local positions, sizes = refunds2.positions, refunds2.sizes
                                           local index4 = 1
-                                          while positions[index4] and positions[index4] <= position2 do
+                                          while positions[index4] and positions[index4] <= position3 do
                                             index4 = index4 + 1
                                           end
-                                          table.insert(positions, index4, position2)
+                                          table.insert(positions, index4, position3)
                                           table.insert(sizes, index4, givenUs)
                                           while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
                                             refunds2.passed = refunds2.passed + sizes[1]
@@ -2619,10 +2667,13 @@ if nextKey or list and list[commandAt] then
                           until true
                         end
                       end
+                      index2, offset = index2 + 1, recorded_nextAt
+                    end
+                    if hasReserved and isOpen then
                       values[position] = 'S' .. string.sub(values[position], 2)
                       call('SETRANGE', KEYS[position], '0', 'S')
                     end
-                    isFound = true
+                    isFound = hasReserved
                   until true
                   isDone = isDone or isFound
                 end
@@ -2702,120 +2753,122 @@ if nextKey or list and list[commandAt] then
                       if missingBytes ~= 0 then partsAt = #value + 1 end
                       record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                     until true
-                    local recordedParts
-                    repeat
-                      if not record or record_status == 'U' then
-                        recordedParts = false
-                        break
-                      end
-                      local parts2, offset = { nil }, record_partsAt
-                      while offset <= #record_value do
-                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                        local answerAt = afterFlags - 8
-                        offset = answerAt + 8 * count
-                        local answer = string.sub(record_value, answerAt, offset - 1)
-                        parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
-                      end
-                      local hasTaken, byName = false, nil
-                      for index = 1, #parts2 do
-                        local recorded, part2 = parts2[index], parts[index]
-                        if byName or not part2 or KEYS[part2.position] ~= recorded.keyName then
-                          byName = byName or F[69](parts) -- indexByKeyName
-                          part2 = byName[recorded.keyName]
-                        end
-                        if recorded.flags % 2 >= 1 then recorded.part, hasTaken = part2, true end
-                      end
-                      recordedParts = hasTaken and parts2
-                    until true
-                    if not recordedParts then
+                    if not record or record_status == 'U' then
                       found = 0
                       break
                     end
-                    if record_status == 'S' then
+                    local parts2, offset = { nil }, record_partsAt
+                    while offset <= #record_value do
+                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                      local answerAt = afterFlags - 8
+                      local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                      parts2[#parts2 + 1], offset = part2, part2.nextAt
+                    end
+                    local hasReserved, isLost = false, false
+                    for index, recorded in ipairs(parts2) do
+                      if recorded.flags % 2 >= 1 then
+                        hasReserved = true
+                        local part2
+                        repeat
+                          local keyName = recorded.keyName
+                          local likely = parts[index]
+                          if likely and KEYS[likely.position] == keyName then
+                            part2 = likely
+                            break
+                          end
+                          parts.byKeyName = parts.byKeyName or F[69](parts) -- indexByKeyName
+                          part2 = parts.byKeyName[keyName]
+                        until true
+                        if part2 and record_status == 'A' then
+                          do
+                            local position2 = part2.position
+                            local periodStart
+                            repeat
+                              if not (recorded.flags % 16 >= 8) then
+                                periodStart = nil
+                                break
+                              end
+                              local position3 = part2.position
+                              local key = changed[position3] or F[3](position3, false) -- readKey
+                              changed[position3] = key
+                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                                periodStart = nil
+                                break
+                              end
+                              local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
+                              do
+                                local addedUnits = -recorded.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = record_ends + -record_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
+                                    end
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                              end
+                              periodStart = periodStart2
+                            until true
+                            if periodStart then
+                              local hold_ends = now + record_ttlUs
+                              do
+                                local key = changed[position2] or F[3](position2, false) -- readKey
+                                changed[position2] = key
+                                local addedUnits = recorded.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
+                                    end
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                              end
+                            end
+                            if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                          end
+                          isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
+                        end
+                      end
+                    end
+                    if not hasReserved then
+                      found = 0
+                      break
+                    elseif record_status == 'S' then
                       found = 2
                       break
-                    end
-                    local isLost = false
-                    for _3, recorded in ipairs(recordedParts) do
-                      if recorded.part and record_status == 'A' then
-                        do
-                          local position2 = recorded.part.position
-                          local periodStart
-                          repeat
-                            if not (recorded.flags % 16 >= 8) then
-                              periodStart = nil
-                              break
-                            end
-                            local key = F[2](recorded.part.position) -- Keys.forChange
-                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                              periodStart = nil
-                              break
-                            end
-                            local periodStart2 = unpackNumbers('<d', recorded.answer, #recorded.answer - 8 + 1)
-                            do
-                              local addedUnits = -recorded.cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = record_ends + -record_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset = 1, #entries2, 40 do
-                                  local periodStart3, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
-                                end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                            end
-                            periodStart = periodStart2
-                          until true
-                          if periodStart then
-                            local hold_ends = now + record_ttlUs
-                            do
-                              local key = F[2](position2) -- Keys.forChange
-                              local addedUnits = recorded.cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset = 1, #entries2, 40 do
-                                  local periodStart2, _4, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
-                                end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                            end
-                          end
-                          if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
-                        end
-                        isLost = isLost or recorded.flags % 8 >= 4 and byKey[recorded.part.position].hasPermits and not holdsPermit[recorded.part]
-                      end
                     end
                     F[68](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
                     found = isLost and 2 or 1
@@ -2950,13 +3003,13 @@ if nextKey or list and list[commandAt] then
                   items[length] = 2
                   return true
                 end
-                local parts2, value, offset = { nil }, record.value, record.partsAt
-                while offset <= #value do
+                local parts2, offset = { nil }, record.partsAt
+                while offset <= #record.value do
+                  local value = record.value
                   local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
                   local answerAt = afterFlags - 8
-                  offset = answerAt + 8 * count
-                  local answer = string.sub(value, answerAt, offset - 1)
-                  parts2[#parts2 + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+                  local part = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                  parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
                 if permitId then permit, isPermitLost = F[77](parts, parts2, permitId) end -- findRecordedPermit
@@ -2965,8 +3018,8 @@ if nextKey or list and list[commandAt] then
                 if not isRevoked and record.hash == wanted.hash then
                   F[76](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
-                    for offset2 = 1, #part.answer, 8 do
-                      local number = unpackNumbers('<d', part.answer, offset2)
+                    for offset2 = part.answerAt, part.nextAt - 1, 8 do
+                      local number = unpackNumbers('<d', part.value, offset2)
                       length = length + 1
                       items[length] = number
                     end
@@ -3098,8 +3151,8 @@ if nextKey or list and list[commandAt] then
               F[86] = function(key, rulesAt) -- ChangedLimits.carryOver
                 local counts, ledgerAt = F[90](key.value, rulesAt, key.name) -- Counts.decode
                 if not counts or #counts == 0 then return nil end
-                F[130](key.policy) -- Rules.nameLimits
-                local kept = F[138](counts, key.limits) -- SameLimit.keptCounts
+                F[129](key.policy) -- Rules.nameLimits
+                local kept = F[137](counts, key.limits) -- SameLimit.keptCounts
                 local oldInactive, merged = F[105](key) -- Metadata.loadInactive
                 for _2, count in ipairs(oldInactive) do
                   counts[#counts + 1] = count
@@ -3116,7 +3169,7 @@ if nextKey or list and list[commandAt] then
                     end
                     local candidates = {}
                     for _2, count2 in ipairs(counts) do
-                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[132](count2.limit, limit) -- SameLimit.hasSameFamily
+                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[131](count2.limit, limit) -- SameLimit.hasSameFamily
                       if isOwn and F[81](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                     end
                     local fullest, replaces2 = F[83](candidates), {} -- fullestOf
@@ -3220,7 +3273,9 @@ if nextKey or list and list[commandAt] then
             end
           else
             F[88] = function(parts, blockUs) -- blockKey
-              local key = F[2](parts[1].position) -- Keys.forChange
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key
               if blockUs then
                 F[107](key, blockUs) -- Metadata.block
               else
@@ -3248,8 +3303,8 @@ if nextKey or list and list[commandAt] then
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[128](rule) or F[129](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[126](limit, limitText) end -- nameLimit
+                local limit = F[127](rule) or F[128](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[125](limit, limitText) end -- nameLimit
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3357,7 +3412,9 @@ if nextKey or list and list[commandAt] then
                 end
               end
               if record and F[78](parts, record) then return end -- Answers.repeatRecorded
-              local key = F[2](parts[1].position) -- Keys.forChange
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key
               local isRollback = options.undoneRecord ~= false
               local isGiven
               repeat
@@ -3378,7 +3435,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[116](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -3395,16 +3452,16 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[120](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
-                          local position = hasMark and mark or newestMark - givenUs
+                          local position2 = hasMark and mark or newestMark - givenUs
                           local positions, sizes = refunds2.positions, refunds2.sizes
                           local index2 = 1
-                          while positions[index2] and positions[index2] <= position do
+                          while positions[index2] and positions[index2] <= position2 do
                             index2 = index2 + 1
                           end
-                          table.insert(positions, index2, position)
+                          table.insert(positions, index2, position2)
                           table.insert(sizes, index2, givenUs)
                           while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
                             refunds2.passed = refunds2.passed + sizes[1]
@@ -3581,93 +3638,47 @@ if nextKey or list and list[commandAt] then
           end
         end
       end
-    elseif n <= 124 then
-      if n <= 116 then
-        if n <= 112 then
-          if n <= 110 then
-            if n <= 109 then
-              F[109] = function(items2) -- OldestWaiters.decodeWaiter
-                local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
-                local places = {}
-                for index = 4, #items2, 2 do
-                  places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
-                end
-                return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
+    elseif n <= 123 then
+      if n <= 115 then
+        if n <= 111 then
+          if n <= 109 then
+            F[109] = function(items2) -- OldestWaiters.decodeWaiter
+              local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
+              local places = {}
+              for index = 4, #items2, 2 do
+                places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
               end
-            else
-              F[110] = function(place) -- readOldest
-                local value = place.position and values[place.position]
-                if not value or #value < 24 then return nil end
-                local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
-                local isCurrent = ends > now and ends <= now + 10000000 + 250000
-                if not isCurrent then return nil end
-                return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
-              end
+              return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
             end
-          elseif n <= 111 then
+          elseif n <= 110 then
+            F[110] = function(place) -- readOldest
+              local value = place.position and values[place.position]
+              if not value or #value < 24 then return nil end
+              local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+              local isCurrent = ends > now and ends <= now + 10000000 + 250000
+              if not isCurrent then return nil end
+              return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+            end
+          else
             F[111] = function(waiter, partIndex) -- OldestWaiters.isBehind
               local oldest = F[110](waiter.places[partIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
             end
-          else
+          end
+        elseif n <= 113 then
+          if n <= 112 then
             F[112] = function(oldLimit, mark, limit) -- carryMark
-              if not F[133](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+              if not F[132](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
               local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
               return hasMoved and -mark or mark
             end
-          end
-        elseif n <= 114 then
-          if n <= 113 then
-            F[113] = function(recordedPart, policy) -- carryReceipt
-              local rules = recordedPart.rules
-              local zeros = string.rep('\000', 512)
-              local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
-              if not oldCounts then return nil end
-              local oldLimits, oldWidth = {}, 0
-              for index, count in ipairs(oldCounts) do
-                oldLimits[index], oldWidth = count.limit, oldWidth + count.limit.algorithm.width
-              end
-              local oldMarks, oldLacking
-              repeat
-                local answer, marks = recordedPart.answer, { nil }
-                if recordedPart.flags % 4 >= 2 then
-                  local lacking = {}
-                  for index = 1, #oldLimits do
-                    local units, mark = unpackNumbers('<dd', answer, 1 + 8 * (oldWidth + 3 * index + 1))
-                    marks[index], lacking[index] = mark, recordedPart.cost - units
-                  end
-                  oldMarks, oldLacking = marks, lacking
-                  break
-                end
-                local countBefore = 1
-                for index = 1, #oldLimits do
-                  local algorithm = oldLimits[index].algorithm
-                  marks[index] = unpackNumbers('<d', answer, 1 + 8 * (countBefore + algorithm.mark - 1))
-                  countBefore = countBefore + algorithm.width
-                end
-                oldMarks, oldLacking = marks, nil
-              until true
-              F[130](policy) -- Rules.nameLimits
-              local kept = F[138](oldCounts, policy.limits) -- SameLimit.keptCounts
-              local marks, lacking = {}, {}
-              for index, limit in ipairs(policy.limits) do
-                local count = kept[index]
-                if count then
-                  marks[index] = F[112](count.limit, oldMarks[count.index], limit) -- carryMark
-                  lacking[index] = oldLacking and oldLacking[count.index] or 0
-                else
-                  marks[index], lacking[index] = 0, recordedPart.cost
-                end
-              end
-              return marks, lacking
-            end
           else
-            F[114] = function(passed) -- createRefunds
+            F[113] = function(passed) -- createRefunds
               return { passed = passed, positions = {}, sizes = {} }
             end
           end
-        elseif n <= 115 then
-          F[115] = function(refunds) -- totalOf
+        elseif n <= 114 then
+          F[114] = function(refunds) -- totalOf
             local total = refunds.passed
             for index = 1, #refunds.sizes do
               total = total + refunds.sizes[index]
@@ -3675,33 +3686,33 @@ if nextKey or list and list[commandAt] then
             return total
           end
         else
-          F[116] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[115](refunds) -- totalOf
+          F[115] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[114](refunds) -- totalOf
           end
         end
-      elseif n <= 120 then
-        if n <= 118 then
-          if n <= 117 then
-            F[117] = function(refunds, fullAt) -- Refunds.markTaken
-              local position = F[116](refunds, fullAt) -- Refunds.positionOf
+      elseif n <= 119 then
+        if n <= 117 then
+          if n <= 116 then
+            F[116] = function(refunds, fullAt) -- Refunds.markTaken
+              local position = F[115](refunds, fullAt) -- Refunds.positionOf
               local lastPosition = refunds.positions[#refunds.positions]
-              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[115](refunds), {}, {} end -- totalOf
+              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[114](refunds), {}, {} end -- totalOf
               return position
             end
           else
-            F[118] = function(policy) -- rulesIdOf
+            F[117] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
           end
-        elseif n <= 119 then
-          F[119] = function(numbers) -- splitByLimit
+        elseif n <= 118 then
+          F[118] = function(numbers) -- splitByLimit
             local byLimit, at = {}, 1
             while true do
               local passed, count = numbers[at], numbers[at + 1]
               if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
               at = at + 2
-              local refunds = F[114](passed) -- createRefunds
+              local refunds = F[113](passed) -- createRefunds
               for index = 1, count do
                 refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
@@ -3710,24 +3721,24 @@ if nextKey or list and list[commandAt] then
             end
           end
         else
-          F[120] = function(key, text) -- Refunds.decode
+          F[119] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[119](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[118](key.policy) then return stored end -- rulesIdOf
+            local stored = F[118](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[117](key.policy) then return stored end -- rulesIdOf
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[115](refunds)) -- totalOf
+              largest = math.max(largest, F[114](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, #key.limits do
-              byLimit[index] = F[114](largest) -- createRefunds
+              byLimit[index] = F[113](largest) -- createRefunds
             end
             return byLimit
           end
         end
-      elseif n <= 122 then
-        if n <= 121 then
-          F[121] = function(byLimit, policy) -- Refunds.encode
+      elseif n <= 121 then
+        if n <= 120 then
+          F[120] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
               local numbers = { refunds.passed, #refunds.positions }
@@ -3737,10 +3748,10 @@ if nextKey or list and list[commandAt] then
               text = text .. pack(F[57](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
             end
-            return hasAny and F[118](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[117](policy) .. text or '' -- rulesIdOf
           end
         else
-          F[122] = function(limit, state, clearsPrevious) -- clearLimit
+          F[121] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
               if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
               if now < state[3] then state[2] = state[5] end
@@ -3753,47 +3764,50 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         end
-      elseif n <= 123 then
-        F[123] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+      elseif n <= 122 then
+        F[122] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
           if onlyLimit then
             do
               local position = parts[1].position
-              local key = F[2](position) -- Keys.forChange
+              local key = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key
               local limit = key.limits[onlyLimit]
-              F[122](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              F[121](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
               if limit.entries then F[50](limit.entries) end -- Entries.delete
             end
           else
             do
               local position = parts[1].position
-              local oldKey = F[2](position) -- Keys.forChange
-              local ledger = F[16](oldKey) -- Ledger.open
+              local key = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key
+              local ledger = F[16](key) -- Ledger.open
               ledger.resetAt = now
               ledger.entries = ''
               ledger.ends = math.max(ledger.ends, now + 86400000000)
               values[position], changed[position] = false, nil
-              local key = F[2](position) -- Keys.forChange
-              key.ledger = ledger
+              local key2 = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key2
+              key2.ledger = ledger
               if not clearsPrevious then
                 do
-                  local inactive = F[105](key) -- Metadata.loadInactive
-                  local oldInactive = F[105](oldKey) -- Metadata.loadInactive
+                  local inactive = F[105](key2) -- Metadata.loadInactive
+                  local oldInactive = F[105](key) -- Metadata.loadInactive
                   for _2, count in ipairs(oldInactive) do
-                    local ends = count.limit.keepsPrevious and F[122](count.limit, count.state) -- clearLimit
+                    local ends = count.limit.keepsPrevious and F[121](count.limit, count.state) -- clearLimit
                     if ends then
                       inactive[#inactive + 1] = count
-                      key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, ends)
+                      key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, ends)
                     end
                   end
                   local hasTotal = #inactive > 0
-                  for index, limit in ipairs(oldKey.limits) do
-                    local ends = F[122](limit, oldKey.states[index]) -- clearLimit
+                  for index, limit in ipairs(key.limits) do
+                    local ends = F[121](limit, key.states[index]) -- clearLimit
                     hasTotal = hasTotal or ends ~= nil
                   end
-                  if hasTotal then key.states, key.metadata.choice = oldKey.states, oldKey.metadata.choice end
+                  if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
                 end
               end
-              call('DEL', key.name)
+              call('DEL', key2.name)
             end
           end
           length = length + 1
@@ -3801,7 +3815,7 @@ if nextKey or list and list[commandAt] then
           F[20](parts) -- Answers.pushStates
         end
       else
-        F[124] = function(durationUs) -- formatDuration
+        F[123] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3810,29 +3824,29 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       end
-    elseif n <= 132 then
-      if n <= 128 then
-        if n <= 126 then
-          if n <= 125 then
-            F[125] = function(limit) -- impliedId
+    elseif n <= 131 then
+      if n <= 127 then
+        if n <= 125 then
+          if n <= 124 then
+            F[124] = function(limit) -- impliedId
               if limit.kind == 'calendar-window' then
                 return F[23](limit.rule) -- CalendarWindow.impliedId
               elseif limit.kind == 'bucket' then
                 return '/1s'
               elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[124](limit.windowUs) or limit.rule) -- formatDuration
+              return '/' .. (limit.windowUs and F[123](limit.windowUs) or limit.rule) -- formatDuration
             end
           else
-            F[126] = function(limit, text) -- nameLimit
+            F[125] = function(limit, text) -- nameLimit
               limit.text = text
               limit.isOwnRule = string.sub(text, 1, 1) == '~'
               limit.countId = limit.isOwnRule and string.sub(text, 2) or text
               limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[125](limit) -- impliedId
+              limit.id = string.match(limit.countId, '^(.*)=') or F[124](limit) -- impliedId
             end
           end
-        elseif n <= 127 then
-          F[127] = function(rule, pattern) -- numbersIn
+        elseif n <= 126 then
+          F[126] = function(rule, pattern) -- numbersIn
             local numbers = { string.match(rule, pattern) }
             for index = 1, #numbers do
               numbers[index] = tonumber(numbers[index])
@@ -3841,35 +3855,35 @@ if nextKey or list and list[commandAt] then
             return numbers[1] and numbers
           end
         else
-          F[128] = function(rule) -- createKnownLimit
+          F[127] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[127]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[126]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
         end
-      elseif n <= 130 then
-        if n <= 129 then
-          F[129] = function(rule) -- createUnknownLimit
+      elseif n <= 129 then
+        if n <= 128 then
+          F[128] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         else
-          F[130] = function(policy) -- Rules.nameLimits
+          F[129] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[126](limit, nextText()) -- nameLimit
+              F[125](limit, nextText()) -- nameLimit
             end
           end
         end
-      elseif n <= 131 then
-        F[131] = function(limit) -- familyOf
+      elseif n <= 130 then
+        F[130] = function(limit) -- familyOf
           if limit.kind == 'bucket' then
             return 'bucket'
           elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -3878,23 +3892,23 @@ if nextKey or list and list[commandAt] then
           return limit.rule
         end
       else
-        F[132] = function(first, second) -- SameLimit.hasSameFamily
-          return F[131](first) == F[131](second) -- familyOf, familyOf
+        F[131] = function(first, second) -- SameLimit.hasSameFamily
+          return F[130](first) == F[130](second) -- familyOf, familyOf
         end
       end
-    elseif n <= 136 then
-      if n <= 134 then
-        if n <= 133 then
-          F[133] = function(first, second) -- SameLimit.hasSamePace
-            return F[132](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+    elseif n <= 135 then
+      if n <= 133 then
+        if n <= 132 then
+          F[132] = function(first, second) -- SameLimit.hasSamePace
+            return F[131](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
           end
         else
-          F[134] = function(limit) -- hasName
+          F[133] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         end
-      elseif n <= 135 then
-        F[135] = function(oldCounts, limits) -- countUses
+      elseif n <= 134 then
+        F[134] = function(oldCounts, limits) -- countUses
           local byId, byUnit = {}, { permits = 0, units = 0 }
           local addUse = function(limit)
             byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -3909,36 +3923,36 @@ if nextKey or list and list[commandAt] then
           return { byId = byId, byUnit = byUnit }
         end
       else
-        F[136] = function(old, new, uses) -- isSameLimit
+        F[135] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.isOwnRule or new.isOwnRule then return false end
-          if F[134](old) and F[134](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[134](old) or F[134](new)) and F[133](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[133](old) and F[133](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[133](old) or F[133](new)) and F[132](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       end
-    elseif n <= 138 then
-      if n <= 137 then
-        F[137] = function(oldCounts, limit, uses) -- findSameCount
+    elseif n <= 137 then
+      if n <= 136 then
+        F[136] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[136](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[135](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       else
-        F[138] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[135](oldCounts, limits) -- countUses
+        F[137] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[134](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[137](oldCounts, limit, uses) -- findSameCount
-            if count and F[132](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[136](oldCounts, limit, uses) -- findSameCount
+            if count and F[131](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       end
-    elseif n <= 139 then
-      F[139] = function(parts) -- TakeOrCharge.run
+    elseif n <= 138 then
+      F[138] = function(parts) -- TakeOrCharge.run
         local replyLength = length
         local isAllowed, delays = F[9](parts) -- Take.run
         if not delays then return end
@@ -3946,7 +3960,9 @@ if nextKey or list and list[commandAt] then
           local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
           if not wasTaken and part.cost > 0 then
             do
-              local key = F[2](part.position) -- Keys.forChange
+              local position = part.position
+              local key = changed[position] or F[3](position, false) -- readKey
+              changed[position] = key
               if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
               F[54](key, part.cost) -- KeyState.charge
             end
@@ -3963,7 +3979,7 @@ if nextKey or list and list[commandAt] then
         end
       end
     else
-      F[140] = function(parts) -- Usage.run
+      F[139] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
@@ -4018,4 +4034,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 6cbf3477704b0dde74a5c3015984a35365d29aed and "user_script:12", see line 12.
+-- If an error of Redis names the script 75eff55f3a4bd93164e3f81a34072c824dd877cf and "user_script:12", see line 12.

@@ -27,8 +27,8 @@ export const USAGE = {
   /** The second stage inlines a function that has only one caller, and also these. */
   inlined:
     words(`Reply.push Reply.pushWait Policies.splitHeader readStates latestUse readHead refillTime
-    Holds.changeKey endHold matchParts Records.readParts PartAnswer.readMarks Records.read
-    KeyState.giveBack setEntryUnits`),
+    Holds.changeKey endHold findPart Records.readPart Records.readParts PartAnswer.readMarks Records.read
+    Keys.forChange KeyState.giveBack setEntryUnits`),
   /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */
   cached: {
     pack: "struct.pack",

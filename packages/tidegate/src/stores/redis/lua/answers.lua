@@ -73,8 +73,8 @@ end
 
 local function pushRecordedParts(recordedParts)
   for _, part in ipairs(recordedParts) do
-    for offset = 1, #part.answer, Numbers.BYTES do
-      local number = struct.unpack('<d', part.answer, offset)
+    for offset = part.answerAt, part.nextAt - 1, Numbers.BYTES do
+      local number = struct.unpack('<d', part.value, offset)
       Reply.push(number)
     end
   end

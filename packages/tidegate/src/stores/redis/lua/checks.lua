@@ -49,7 +49,7 @@ local function checkOnce(position, cost)
   end
 end
 
--- Runs the checks of the key at a position in KEYS. `costs` is a list, a number, true for 1, or false for no checks.
+-- Runs the checks of the key at a position in KEYS. `costs` is a list, a number, true for 1, or nil for no checks.
 function Checks.run(position, costs)
   if type(costs) == 'table' then
     for _, cost in ipairs(costs) do

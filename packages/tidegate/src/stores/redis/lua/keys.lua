@@ -158,7 +158,11 @@ end
 -- Returns a key for a peek. The caller may advance it to now: either it is never written, or an earlier command has
 -- changed it at this same instant.
 function Keys.forPeek(position)
-  local key = changed[position] or peeked[position] or readKey(position, true)
+  if changed[position] then
+    return changed[position]
+  end
+
+  local key = peeked[position] or readKey(position, true)
   -- A key with a log or permits is read anew for each peek. Otherwise it would skip its ended entries twice.
   if not key.policy.hasEntries then
     peeked[position] = key
@@ -180,25 +184,22 @@ end
 
 -- Returns the new value of a key, and the instant until which its metadata or its ledger is needed.
 local function encodeValue(key)
-  local value, neededUntil = key.policy.header, 0
+  local header, neededUntil = key.policy.header, 0
   if key.metadata ~= key.policy.metadata then
-    value, neededUntil = Metadata.encodeHeader(key)
+    header, neededUntil = Metadata.encodeHeader(key)
   end
 
-  local limits = key.policy.limits
+  local states, limits = '', key.policy.limits
   for index = 1, #limits do
-    value = value .. struct.pack(limits[index].algorithm.format, unpack(key.states[index]))
+    states = states .. struct.pack(limits[index].algorithm.format, unpack(key.states[index]))
   end
 
   local ledger = key.ledger
-  if not ledger then
-    value = value .. (key.endedLedger or '')
-  elseif now < ledger.ends then
+  if ledger and now < ledger.ends then
     local ledgerText = Ledger.encode(key)
-    value = value .. ledgerText
-    neededUntil = Numbers.later(ledger.ends, neededUntil)
+    return header .. states .. ledgerText, Numbers.later(ledger.ends, neededUntil)
   end
-  return value, neededUntil
+  return header .. states .. (not ledger and key.endedLedger or ''), neededUntil
 end
 
 -- Lets the logs and permits of a key expire with its states. Without units they are gone already.

@@ -78,8 +78,9 @@ function PartAnswer.push(key, flags, details)
   return heldUnits > 0
 end
 
-local function offsetAfter(count)
-  return 1 + Numbers.BYTES * count
+-- Returns the byte at which a recorded answer goes on after its first `count` numbers.
+local function offsetAfter(recordedPart, count)
+  return recordedPart.answerAt + Numbers.BYTES * count
 end
 
 -- Returns how many numbers precede the units taken from a limit: the flags, the states, the two numbers for the key,
@@ -91,12 +92,12 @@ end
 -- Reads an answer that a record has kept as doubles. Returns, by limit, the marks, and how many units less than the
 -- cost it gave, if known. `limits` are those of its take, and `width` is the count of numbers in their states.
 function PartAnswer.readMarks(recordedPart, limits, width)
-  local answer, marks = recordedPart.answer, { nil }
+  local value, marks = recordedPart.value, { nil }
 
   if PartAnswer.hasFlag(recordedPart.flags, PartAnswer.DETAILS) then
     local lacking = {}
     for index = 1, #limits do
-      local units, mark = struct.unpack('<dd', answer, offsetAfter(countBeforeUnits(width, index)))
+      local units, mark = struct.unpack('<dd', value, offsetAfter(recordedPart, countBeforeUnits(width, index)))
       marks[index], lacking[index] = mark, recordedPart.cost - units
     end
     return marks, lacking
@@ -105,7 +106,7 @@ function PartAnswer.readMarks(recordedPart, limits, width)
   local countBefore = 1 -- the flags
   for index = 1, #limits do
     local algorithm = limits[index].algorithm
-    marks[index] = struct.unpack('<d', answer, offsetAfter(countBefore + algorithm.mark - 1))
+    marks[index] = struct.unpack('<d', value, offsetAfter(recordedPart, countBefore + algorithm.mark - 1))
     countBefore = countBefore + algorithm.width
   end
   return marks, nil

@@ -133,7 +133,10 @@ function Policies.readAll()
     local at = Policies.firstChecksAt(policyAt)
     while items[at] ~= nil and items[at] ~= Policies.SEPARATOR do
       position = position + 1
-      Policies.byKey[position], Policies.checksByKey[position] = policy, items[at]
+      Policies.byKey[position] = policy
+      if items[at] then
+        Policies.checksByKey[position] = items[at]
+      end
       at = at + 1
     end
     policyAt = at + 1

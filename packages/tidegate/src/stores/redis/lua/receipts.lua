@@ -56,7 +56,8 @@ end
 
 local function findMarks(recordedPart, policy)
   if recordedPart.rules ~= policy.rules then
-    return carryReceipt(recordedPart, policy)
+    local marks, lacking = carryReceipt(recordedPart, policy)
+    return marks, lacking
   end
   local marks, lacking = PartAnswer.readMarks(recordedPart, policy.limits, policy.width)
   return marks, lacking

@@ -77,16 +77,27 @@ function Records.read(position)
   }
 end
 
--- Returns the parts of a record. The `answer` of each is a string of doubles, and `flags` is the first of them.
-function Records.readParts(record)
-  local parts, value, offset = { nil }, record.value, record.partsAt
-  while offset <= #value do
-    local keyName, rules, cost, count, flags, afterFlags = struct.unpack(PART_FORMAT .. 'd', value, offset)
-    local answerAt = afterFlags - Numbers.BYTES
-    offset = answerAt + Numbers.BYTES * count
+-- Returns the part that begins at the byte `offset` of a record's value. Its answer stays in that `value`, as doubles
+-- from the byte `answerAt` on, and `flags` is the first of them. The next part begins at `nextAt`.
+function Records.readPart(value, offset)
+  local keyName, rules, cost, count, flags, afterFlags = struct.unpack(PART_FORMAT .. 'd', value, offset)
+  local answerAt = afterFlags - Numbers.BYTES
+  return {
+    keyName = keyName,
+    rules = rules,
+    cost = cost,
+    flags = flags,
+    value = value,
+    answerAt = answerAt,
+    nextAt = answerAt + Numbers.BYTES * count,
+  }
+end
 
-    local answer = string.sub(value, answerAt, offset - 1)
-    parts[#parts + 1] = { keyName = keyName, rules = rules, cost = cost, flags = flags, answer = answer }
+function Records.readParts(record)
+  local parts, offset = { nil }, record.partsAt
+  while offset <= #record.value do
+    local part = Records.readPart(record.value, offset)
+    parts[#parts + 1], offset = part, part.nextAt
   end
   return parts
 end

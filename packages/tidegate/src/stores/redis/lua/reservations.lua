@@ -31,56 +31,47 @@ local function indexByKeyName(parts)
   return byName
 end
 
--- Returns the parts of a record. Each that took units gets the `part` of this command with the same key, if any.
--- Returns false if the record is missing, was undone, or took nothing.
-local function matchParts(record, parts)
-  if not record or record.status == Records.UNDONE then
-    return false
+-- Returns the part of this command that has a given key, if any. Most commands have the parts of their take in the same
+-- order, so it is usually the one at `likelyIndex`.
+local function findPart(parts, keyName, likelyIndex)
+  local likely = parts[likelyIndex]
+  if likely and KEYS[likely.position] == keyName then
+    return likely
   end
+  parts.byKeyName = parts.byKeyName or indexByKeyName(parts)
+  return parts.byKeyName[keyName]
+end
 
-  local recordedParts = Records.readParts(record)
-  local hasTaken, byName = false, nil
-  for index = 1, #recordedParts do
-    local recorded, part = recordedParts[index], parts[index]
-    -- Most commands have the parts of their take in the same order, and need no index.
-    if byName or not part or KEYS[part.position] ~= recorded.keyName then
-      byName = byName or indexByKeyName(parts)
-      part = byName[recorded.keyName]
-    end
-
-    if PartAnswer.hasFlag(recorded.flags, PartAnswer.TAKEN) then
-      recorded.part, hasTaken = part, true
-    end
-  end
-  return hasTaken and recordedParts
+local function wasTaken(recorded)
+  return PartAnswer.hasFlag(recorded.flags, PartAnswer.TAKEN)
 end
 
 -- Removes the units of a recorded part from their hold. Returns the start of their period; nil if they were not held.
-local function endHold(record, recorded)
+local function endHold(record, recorded, part)
   if not PartAnswer.hasFlag(recorded.flags, PartAnswer.HAS_HOLD) then
     return nil
   end
 
   -- A reset has removed all earlier holds already.
-  local key = Keys.forChange(recorded.part.position)
+  local key = Keys.forChange(part.position)
   if record.answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
     return nil
   end
 
-  -- It is the last number of the answer.
-  local periodStart = struct.unpack('<d', recorded.answer, #recorded.answer - Numbers.BYTES + 1)
+  -- The start of the period is the last number of the recorded answer.
+  local periodStart = struct.unpack('<d', recorded.value, recorded.nextAt - Numbers.BYTES)
   Holds.changeKey(key, { periodStart = periodStart, ends = record.ends, ttlUs = record.ttlUs }, -recorded.cost)
   return periodStart
 end
 
--- Replaces the estimate of a recorded part by its true cost. If that is false, the estimate stays.
-local function correctEstimate(record, recorded)
-  local estimate, trueCost = recorded.cost, recorded.part.cost
+-- Replaces the estimate of a recorded part by the true cost. If the command's part has none, the estimate stays.
+local function correctEstimate(record, recorded, part)
+  local estimate, trueCost = recorded.cost, part.cost
   if not trueCost or trueCost == estimate then
     return
   end
 
-  local key = Keys.forChange(recorded.part.position)
+  local key = Keys.forChange(part.position)
   if trueCost > estimate then
     KeyState.charge(key, trueCost - estimate)
     return
@@ -95,22 +86,30 @@ end
 -- Settles the record at a position in KEYS, unless it is settled already. Returns false if it has reserved nothing.
 local function settleRecord(position, parts)
   local record = Records.read(position)
-  local recordedParts = matchParts(record, parts)
-  if not recordedParts then
+  if not record or record.status == Records.UNDONE then
     return false
   end
+  local isOpen, hasReserved = record.status == Records.ALLOWED, false
 
-  if record.status == Records.ALLOWED then
-    for index = 1, #recordedParts do
-      local recorded = recordedParts[index]
-      if recorded.part then
-        endHold(record, recorded)
-        correctEstimate(record, recorded)
+  -- The recorded parts are read one by one, for speed: the linker then needs no tables for them.
+  local index, offset = 1, record.partsAt
+  while offset <= #record.value do
+    local recorded = Records.readPart(record.value, offset)
+    if wasTaken(recorded) then
+      hasReserved = true
+      local part = findPart(parts, recorded.keyName, index)
+      if part and isOpen then
+        endHold(record, recorded, part)
+        correctEstimate(record, recorded, part)
       end
     end
+    index, offset = index + 1, recorded.nextAt
+  end
+
+  if hasReserved and isOpen then
     Records.setStatus(position, Records.SETTLED)
   end
-  return true
+  return hasReserved
 end
 
 -- Ends a reservation. The costs of the parts are the true ones. It is done if it finds a record or releases a permit.
@@ -135,10 +134,10 @@ function Reservations.settle(parts, permitId)
 end
 
 -- Moves the hold of a recorded part to the new end of its record, and keeps its receipt usable until then.
-local function extendPart(record, recorded)
-  local position, ttlUs = recorded.part.position, record.ttlUs
+local function extendPart(record, recorded, part)
+  local position, ttlUs = part.position, record.ttlUs
 
-  local periodStart = endHold(record, recorded)
+  local periodStart = endHold(record, recorded, part)
   if periodStart then
     local hold = { periodStart = periodStart, ends = Call.now + ttlUs, ttlUs = ttlUs }
     Holds.changeKey(Keys.forChange(position), hold, recorded.cost)
@@ -149,29 +148,37 @@ local function extendPart(record, recorded)
   end
 end
 
-local function hasLostPermit(recorded, holdsPermit)
+local function hasLostPermit(recorded, part, holdsPermit)
   return PartAnswer.hasFlag(recorded.flags, PartAnswer.HAS_PERMIT)
-    and Policies.byKey[recorded.part.position].hasPermits
-    and not holdsPermit[recorded.part]
+    and Policies.byKey[part.position].hasPermits
+    and not holdsPermit[part]
 end
 
 -- Restarts the ttl of the record at a position in KEYS. Returns NOTHING_RESERVED, EXTENDED or LOST.
+-- `holdsPermit` tells, by part, whether its key still holds the reservation's permit.
 local function extendRecord(position, parts, holdsPermit)
   local record = Records.read(position)
-  local recordedParts = matchParts(record, parts)
-  if not recordedParts then
+  if not record or record.status == Records.UNDONE then
     return NOTHING_RESERVED
   end
-  if record.status == Records.SETTLED then
-    return LOST
+
+  local recordedParts = Records.readParts(record)
+  local hasReserved, isLost = false, false
+  for index, recorded in ipairs(recordedParts) do
+    if wasTaken(recorded) then
+      hasReserved = true
+      local part = findPart(parts, recorded.keyName, index)
+      if part and record.status == Records.ALLOWED then
+        extendPart(record, recorded, part)
+        isLost = isLost or hasLostPermit(recorded, part, holdsPermit)
+      end
+    end
   end
 
-  local isLost = false
-  for _, recorded in ipairs(recordedParts) do
-    if recorded.part and record.status == Records.ALLOWED then
-      extendPart(record, recorded)
-      isLost = isLost or hasLostPermit(recorded, holdsPermit)
-    end
+  if not hasReserved then
+    return NOTHING_RESERVED
+  elseif record.status == Records.SETTLED then
+    return LOST
   end
   Records.setStatusAndEnd(position, Records.ALLOWED, Call.now + record.ttlUs)
   return isLost and LOST or EXTENDED
