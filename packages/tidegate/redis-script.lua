@@ -227,8 +227,8 @@ for position = 1, #values do
               elseif algorithm == 'fw' then
                 local capacity = policies[limitAt + 1]
                 local windowUs = policies[limitAt + 2]
-                local gridUs = policies[limitAt + 3]
-                local limit_gridUs = gridUs or windowUs
+                local startsOnRequest = policies[limitAt + 3]
+                local limit_gridUs = startsOnRequest and 1 or windowUs
                 cursor_limitAt = limitAt + 4
                 local state_1, state_2 = 0, 0
                 if key_value then
@@ -656,8 +656,8 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         elseif algorithm == 'fw' then
           local capacity = policies[limitAt + 1]
           local windowUs = policies[limitAt + 2]
-          local gridUs = policies[limitAt + 3]
-          local limit_gridUs = gridUs or windowUs
+          local startsOnRequest = policies[limitAt + 3]
+          local limit_gridUs = startsOnRequest and 1 or windowUs
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
           if part_oldValue then
@@ -989,7 +989,7 @@ if nextKey or list and list[commandAt] then
                       local header = policies[policyAt2 + 1]
                       local choiceEnd = find(header, '@', 1, true) or 0
                       local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[102](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[101](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                       local at, checksAt2 = policyAt2 + 2, policyAt2 + policies[policyAt2]
                       while at < checksAt2 do
                         local item = policies[at]
@@ -1040,9 +1040,9 @@ if nextKey or list and list[commandAt] then
                         local costs = checksByKey[position]
                         if type(costs) == 'table' then
                           for _2, cost in ipairs(costs) do
-                            F[87](position, cost) -- checkOnce
+                            F[86](position, cost) -- checkOnce
                           end
-                        elseif costs then F[87](position, costs == true and 1 or costs) end -- checkOnce
+                        elseif costs then F[86](position, costs == true and 1 or costs) end -- checkOnce
                       end
                     end
                   end
@@ -1058,25 +1058,25 @@ if nextKey or list and list[commandAt] then
                         run = F[70] -- Reservations.settle
                         break
                       elseif letter == 'c' then
-                        run = F[138] -- TakeOrCharge.run
+                        run = F[137] -- TakeOrCharge.run
                         break
                       elseif letter == 'e' then
                         run = F[71] -- Reservations.extend
                         break
                       elseif letter == 'g' then
-                        run = F[98] -- Give.run
+                        run = F[97] -- Give.run
                         break
                       elseif letter == 'z' then
-                        run = F[122] -- ResetKey.run
+                        run = F[121] -- ResetKey.run
                         break
                       elseif letter == 'b' then
-                        run = F[88] -- blockKey
+                        run = F[87] -- blockKey
                         break
                       elseif letter == 'u' then
                         run = F[139] -- Usage.run
                         break
                       end
-                      run = F[89] -- peekKeys
+                      run = F[88] -- peekKeys
                     until true
                     local parts = { nil }
                     local partAt = commandAt2 + 3
@@ -1093,9 +1093,9 @@ if nextKey or list and list[commandAt] then
                     end
                     local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                     local nextAt = argumentsAt + list[commandAt2 + 2]
-                    local levelsBefore = hasAnyThresholds and F[100](parts) -- Levels.ofParts
+                    local levelsBefore = hasAnyThresholds and F[99](parts) -- Levels.ofParts
                     run(parts, unpack(list, argumentsAt, nextAt - 1))
-                    if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
+                    if levelsBefore then F[100](levelsBefore, F[99](parts)) end -- Levels.push, Levels.ofParts
                     commandAt2 = nextAt
                   end
                   for position = 1, #byKey do
@@ -1105,7 +1105,7 @@ if nextKey or list and list[commandAt] then
                         local value, neededUntil
                         repeat
                           local header, neededUntil2 = key.policy.header, 0
-                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[106](key) end -- Metadata.encodeHeader
+                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[105](key) end -- Metadata.encodeHeader
                           local states, limits = '', key.policy.limits
                           for index = 1, #limits do
                             states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1114,7 +1114,7 @@ if nextKey or list and list[commandAt] then
                           if ledger and now < ledger.ends then
                             local ledger2 = key.ledger
                             local refunds = ledger2.refunds
-                            if refunds and type(refunds) ~= 'string' then refunds = F[120](refunds, key.policy) end -- Refunds.encode
+                            if refunds and type(refunds) ~= 'string' then refunds = F[119](refunds, key.policy) end -- Refunds.encode
                             local ends = ledger2.ends
                             local resetAt = ledger2.resetAt
                             local entries = ledger2.entries
@@ -1285,7 +1285,7 @@ if nextKey or list and list[commandAt] then
                     local waits, units = details.waits, details.units
                     for index, limit in ipairs(key.policy.limits) do
                       local mark = units and key.states[index][limit.algorithm.mark] or 0
-                      if details.refunds and limit.isTokenBucket then mark = F[116](details.refunds[index], mark) end -- Refunds.markTaken
+                      if details.refunds and limit.isTokenBucket then mark = F[115](details.refunds[index], mark) end -- Refunds.markTaken
                       do
                         local waitUs = waits and waits[index] or 0
                         do
@@ -1355,7 +1355,7 @@ if nextKey or list and list[commandAt] then
                       options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
                       break
                     end
-                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[65](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[65](position, ttlUs, request, hash), isReservation, waiter and F[108](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
                   until true
                   local isRetry
                   repeat
@@ -1406,31 +1406,31 @@ if nextKey or list and list[commandAt] then
                           local isCertain = false
                           for index2, limit in ipairs(key.limits) do
                             if waits[index2] and not limit.isSoft then
-                              local doubt
+                              local addition
                               repeat
                                 local limit2, state = key.limits[index2], key.states[index2]
                                 if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
-                                  doubt = nil
+                                  addition = nil
                                   break
                                 end
                                 local held = F[52](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                                 if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
-                                  doubt = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                                  addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                                   break
                                 end
                                 if limit2.kind ~= 'sliding-window' then
-                                  doubt = nil
+                                  addition = nil
                                   break
                                 end
                                 local spent = math.max(state[2] - held, 0)
                                 if spent + cost > limit2.capacity then
-                                  doubt = nil
+                                  addition = nil
                                   break
                                 end
-                                doubt = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                                addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                               until true
-                              local total = doubt and F[80](key, doubt) -- addToTally
-                              if not doubt or total > limit.capacity then isCertain = true end
+                              local total = addition and F[138](key, addition) -- Tallies.add
+                              if not addition or total > limit.capacity then isCertain = true end
                             end
                           end
                           caller.hasCertainExcess = caller.hasCertainExcess or isCertain
@@ -1443,7 +1443,7 @@ if nextKey or list and list[commandAt] then
                           local delay = delays2[index] or { waitUs = 0 }
                           delay.blockedUs = caller.blockedUs
                           if blockUs > 0 and caller.hasCertainExcess then
-                            F[107](key, blockUs) -- Metadata.block
+                            F[106](key, blockUs) -- Metadata.block
                             delay.blockedUs = blockUs
                           end
                           delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -1456,7 +1456,7 @@ if nextKey or list and list[commandAt] then
                   local isAllowed = waitUs == 0
                   if options_waiter then
                     for _2, place in ipairs(options_waiter.places) do
-                      local oldest = F[110](place) -- readOldest
+                      local oldest = F[109](place) -- readOldest
                       local isOwn = oldest and oldest.limiterId == options_waiter.limiterId
                       if isAllowed then
                         if isOwn then
@@ -1527,7 +1527,7 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                     else
-                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[111](options_waiter, index) -- OldestWaiters.isBehind
+                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[110](options_waiter, index) -- OldestWaiters.isBehind
                       local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                     end
@@ -1538,8 +1538,8 @@ if nextKey or list and list[commandAt] then
                   elseif options_record then
                     do
                       local recordedParts2 = table.concat(recordedParts)
-                      local wholeMsInUs = 1000 * math.ceil(waitUs / 1000)
-                      local ttlUs = math.min(options_record.ttlUs, wholeMsInUs, hasHeldUnits and 1000000 or 10000000)
+                      local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
+                      local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
                       local shortened = F[65](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                       F[12](shortened, 'D', recordedParts2) -- Records.write
                     end
@@ -1551,12 +1551,12 @@ if nextKey or list and list[commandAt] then
                   for index = 1, #limits do
                     local limit, state = limits[index], states[index]
                     local units, take = cost, limit.algorithm.take
-                    if limit.isSoft then units, take = F[53](limit, state, cost), limit.algorithm.charge end -- ownUnits
+                    if limit.isSoft then units, take = F[53](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                     if units > 0 then take(limit, state, units, permit) end
                     if unitsByLimit then unitsByLimit[index] = units end
                   end
                   local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[108](key) end -- Metadata.storeChoice
+                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[107](key) end -- Metadata.storeChoice
                 end
               else
                 F[11] = function(keyName, rules, cost, answerAt) -- Records.encodePart
@@ -1613,7 +1613,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[119](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[118](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1656,8 +1656,7 @@ if nextKey or list and list[commandAt] then
                       state[2] = ceiling * limit.units + state[2] % limit.units
                     end
                   end, give = function(limit, state, count, mark, isRollback)
-                    local isUnusedLastSlot = isRollback and mark == state[1] and limit.wholeUs > 0
-                    if not (limit.isTokenBucket or isUnusedLastSlot) then return 0 end
+                    if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.wholeUs > 0) then return 0 end
                     local given = count <= limit.capacity and count or math.min(count, F[44](limit)) -- maxUnits
                     local parts = given * limit.partUs
                     local part = parts % limit.units
@@ -1927,8 +1926,8 @@ if nextKey or list and list[commandAt] then
               end
             else
               F[34] = function() -- FixedWindow.define
-                return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, gridUs)
-                  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = gridUs or windowUs }
+                return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
+                  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
                 end, parseRule = function(rule, numbersIn)
                   return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
                 end, advance = function(limit, state)
@@ -1988,8 +1987,8 @@ if nextKey or list and list[commandAt] then
         elseif n <= 42 then
           if n <= 40 then
             if n <= 39 then
-              F[39] = function(limit, state, units, from, movesNewest) -- addEntry
-                local instant = math.max(from, state[2])
+              F[39] = function(limit, state, units, earliest, movesNewest) -- addEntry
+                local instant = math.max(earliest, state[2])
                 local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
                 local newest = isShared and call('LINDEX', limit.entries, -1)
                 if state[1] == 0 then state[3] = instant end
@@ -2242,7 +2241,7 @@ if nextKey or list and list[commandAt] then
               return total
             end
           else
-            F[53] = function(limit, state, units) -- ownUnits
+            F[53] = function(limit, state, units) -- unitsToTake
               if not (limit.isSoft and limit.isTokenBucket) then return units end
               local left = limit.capacity - limit.algorithm.consumed(limit, state)
               return math.min(units, math.max(left, 0))
@@ -2255,7 +2254,7 @@ if nextKey or list and list[commandAt] then
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
                   limit.algorithm.advance(limit, state)
-                  limit.algorithm.charge(limit, state, F[53](limit, state, units)) -- ownUnits
+                  limit.algorithm.charge(limit, state, F[53](limit, state, units)) -- unitsToTake
                 end
               end
             else
@@ -2281,7 +2280,7 @@ if nextKey or list and list[commandAt] then
               repeat
                 local offset = 1
                 if string.sub(key.value, 1, #'!') == '!' then
-                  offset = F[104](key) -- readMarkedPiece
+                  offset = F[103](key) -- readBlockAndInactive
                   if not offset then
                     rulesAt = nil
                     break
@@ -2292,7 +2291,7 @@ if nextKey or list and list[commandAt] then
                   rulesAt = offset
                   break
                 end
-                F[103](key).choice = choice -- ownMetadata
+                F[102](key).choice = choice -- unshare
                 rulesAt = rulesAt2
               until true
               if not rulesAt then return false end
@@ -2302,7 +2301,7 @@ if nextKey or list and list[commandAt] then
               if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
                 states, ledgerAt = F[55](policy, value, statesAt) -- readStates
               else
-                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
+                states, ledgerAt = F[85](key, rulesAt) -- ChangedLimits.carryOver
               end
               if not states then return false end
               key.states = states
@@ -2346,7 +2345,7 @@ if nextKey or list and list[commandAt] then
           F[61] = function(key, action, id) -- onAllLimits
             local isHeld = key.policy.hasPermits and F[59](key, action, id) ~= nil -- onActiveLimits
             if key.metadata.inactiveUntil <= now then return isHeld end
-            local inactive = F[105](key) -- Metadata.loadInactive
+            local inactive = F[104](key) -- Metadata.loadInactive
             for _2, count in ipairs(inactive) do
               if count.limit.kind == 'concurrency' then
                 local hasSucceeded, units = pcall(F[60], count, action, id) -- onInactiveCount
@@ -2522,7 +2521,7 @@ if nextKey or list and list[commandAt] then
                                   local marks2, lacking2
                                   repeat
                                     local zeros = string.rep('\000', 512)
-                                    local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                    local oldCounts = F[89](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                     if not oldCounts then
                                       marks2, lacking2 = nil
                                       break
@@ -2551,13 +2550,13 @@ if nextKey or list and list[commandAt] then
                                       end
                                       oldMarks, oldLacking = marks3, nil
                                     until true
-                                    F[129](policy) -- Rules.nameLimits
-                                    local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                    F[128](policy) -- Rules.nameLimits
+                                    local kept = F[136](oldCounts, policy.limits) -- SameLimit.keptCounts
                                     local marks3, lacking3 = {}, {}
                                     for index3, limit in ipairs(policy.limits) do
                                       local count2 = kept[index3]
                                       if count2 then
-                                        marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                        marks3[index3] = F[111](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                         lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                       else
                                         marks3[index3], lacking3[index3] = 0, cost
@@ -2613,7 +2612,7 @@ if nextKey or list and list[commandAt] then
                                       local limit2, state2 = key.limits[index3], key.states[index3]
                                       local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                       local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local newestMark = refunds and F[114](refunds, fullAt) or fullAt -- Refunds.positionOf
                                       local returnsAt
                                       repeat
                                         if mark and refunds then
@@ -2630,7 +2629,7 @@ if nextKey or list and list[commandAt] then
                                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                                         local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
+                                        key.ledger.refunds = key.ledger.refunds or F[118](key, '') -- Refunds.decode
                                         do
                                           local refunds2 = key.ledger.refunds[index3]
                                           local position3 = hasMark and mark or newestMark - givenUs
@@ -2895,7 +2894,7 @@ if nextKey or list and list[commandAt] then
           F[72] = function(waiter, index, delay) -- yieldToOlder
             local yieldUs
             repeat
-              local oldest = F[110](waiter.places[index]) -- readOldest
+              local oldest = F[109](waiter.places[index]) -- readOldest
               if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                 yieldUs = 0
                 break
@@ -3015,7 +3014,8 @@ if nextKey or list and list[commandAt] then
                 if permitId then permit, isPermitLost = F[77](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
-                if not isRevoked and record.hash == wanted.hash then
+                local hasSameLimits = record.hash == wanted.hash
+                if hasSameLimits and not isRevoked then
                   F[76](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
@@ -3053,44 +3053,26 @@ if nextKey or list and list[commandAt] then
                 return true
               end
             else
-              F[80] = function(key, doubt) -- addToTally
-                local ledger = F[16](key) -- Ledger.open
-                local ownName = string.format('%-8s', doubt.name)
-                local ownStart = now - now % doubt.windowUs
-                local ownEnd = ownStart + doubt.windowUs
-                local ownTotal, kept = doubt.minTotal, ''
-                for offset = 1, #ledger.entries, 40 do
-                  local start, total, _2, ends, name = unpackNumbers('<ddddc8', ledger.entries, offset)
-                  if name == ownName then
-                    if start == ownStart and ends == ownEnd then ownTotal = math.max(ownTotal, total) end
-                  elseif name == '        ' or ends > now then kept = kept .. string.sub(ledger.entries, offset, offset + 40 - 1) end
-                end
-                ownTotal = ownTotal + doubt.amount
-                ledger.entries = kept .. pack('<ddddc8', ownStart, ownTotal, 0, ownEnd, ownName)
-                ledger.ends = math.max(ledger.ends, ownEnd)
-                return ownTotal
+              F[80] = function(count) -- isInUse
+                return F[91](count) > now -- Counts.endOf
               end
             end
           elseif n <= 82 then
             if n <= 81 then
-              F[81] = function(count) -- isInUse
-                return F[92](count) > now -- Counts.endOf
+              F[81] = function(count, limit) -- overflows
+                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[92](count) > limit.capacity -- Counts.usedOf
               end
             else
-              F[82] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[93](count) > limit.capacity -- Counts.usedOf
+              F[82] = function(counts) -- fullestOf
+                local fullest = counts[1]
+                for index = 2, #counts do
+                  if F[92](counts[index]) > F[92](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                end
+                return fullest
               end
             end
           elseif n <= 83 then
-            F[83] = function(counts) -- fullestOf
-              local fullest = counts[1]
-              for index = 2, #counts do
-                if F[93](counts[index]) > F[93](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
-              end
-              return fullest
-            end
-          else
-            F[84] = function(count, limit) -- continueCount
+            F[83] = function(count, limit) -- continueCount
               local oldLimit, oldState = count.limit, count.state
               if oldLimit.rule == limit.rule then
                 return { unpack(oldState) }
@@ -3135,25 +3117,25 @@ if nextKey or list and list[commandAt] then
               end
               return state
             end
+          else
+            F[84] = function(limit, merged) -- startCount
+              local state, units = F[58](limit.algorithm.width), F[93](merged) -- Numbers.zeros, Counts.mergedUnits
+              if units > 0 and limit.kind ~= 'concurrency' then
+                limit.algorithm.advance(limit, state)
+                limit.algorithm.take(limit, state, math.min(units, limit.capacity))
+              end
+              return state
+            end
           end
         elseif n <= 88 then
           if n <= 86 then
             if n <= 85 then
-              F[85] = function(limit, merged) -- startCount
-                local state, units = F[58](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
-                if units > 0 and limit.kind ~= 'concurrency' then
-                  limit.algorithm.advance(limit, state)
-                  limit.algorithm.take(limit, state, math.min(units, limit.capacity))
-                end
-                return state
-              end
-            else
-              F[86] = function(key, rulesAt) -- ChangedLimits.carryOver
-                local counts, ledgerAt = F[90](key.value, rulesAt, key.name) -- Counts.decode
+              F[85] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[89](key.value, rulesAt, key.name) -- Counts.decode
                 if not counts or #counts == 0 then return nil end
-                F[129](key.policy) -- Rules.nameLimits
-                local kept = F[137](counts, key.limits) -- SameLimit.keptCounts
-                local oldInactive, merged = F[105](key) -- Metadata.loadInactive
+                F[128](key.policy) -- Rules.nameLimits
+                local kept = F[136](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[104](key) -- Metadata.loadInactive
                 for _2, count in ipairs(oldInactive) do
                   counts[#counts + 1] = count
                 end
@@ -3169,13 +3151,13 @@ if nextKey or list and list[commandAt] then
                     end
                     local candidates = {}
                     for _2, count2 in ipairs(counts) do
-                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[131](count2.limit, limit) -- SameLimit.hasSameFamily
-                      if isOwn and F[81](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[130](count2.limit, limit) -- SameLimit.hasSameFamily
+                      if isOwn and F[80](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                     end
-                    local fullest, replaces2 = F[83](candidates), {} -- fullestOf
+                    local fullest, replaces2 = F[82](candidates), {} -- fullestOf
                     for _2, count2 in ipairs(candidates) do
                       local isRenamed = count2.limit.id ~= limit.id
-                      local losesUnits = count2 == fullest and F[82](count2, limit) -- overflows
+                      local losesUnits = count2 == fullest and F[81](count2, limit) -- overflows
                       replaces2[count2] = not (isRenamed or losesUnits)
                     end
                     count, replaces = fullest, replaces2
@@ -3217,70 +3199,70 @@ if nextKey or list and list[commandAt] then
                       limit.mayLackExpiry = true
                     until true
                   end
-                  states[index] = count and F[84](count, limit) or F[85](limit, merged) -- continueCount, startCount
+                  states[index] = count and F[83](count, limit) or F[84](limit, merged) -- continueCount, startCount
                 end
                 local inactive = {}
                 for _2, count in ipairs(counts) do
-                  if not isReplaced[count] and F[81](count) then inactive[#inactive + 1] = count end -- isInUse
+                  if not isReplaced[count] and F[80](count) then inactive[#inactive + 1] = count end -- isInUse
                 end
                 do
                   local metadata = key.metadata
                   while #inactive > 16 do
-                    local first = 1
+                    local nextToMerge = 1
                     for index = 2, #inactive do
-                      if F[96](inactive[index]) < F[96](inactive[first]) then first = index end -- mergeRankOf, mergeRankOf
+                      if F[95](inactive[index]) < F[95](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                     end
-                    local count = table.remove(inactive, first)
-                    metadata.merged = F[95](metadata.merged, count) -- mergeCount
+                    local count = table.remove(inactive, nextToMerge)
+                    metadata.merged = F[94](metadata.merged, count) -- mergeCount
                   end
                   metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                   for _2, count in ipairs(inactive) do
-                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[92](count)) -- Counts.endOf
+                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[91](count)) -- Counts.endOf
                   end
                 end
                 return states, ledgerAt
               end
-            end
-          elseif n <= 87 then
-            F[87] = function(position, cost) -- checkOnce
-              local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-              local parts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = parts and F[100](parts) -- Levels.ofParts
-              local delay = F[5](key, cost) -- KeyState.peek
-              local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[52](key) or 0 -- Holds.heldUnits
-              F[75](key, heldUnits, '') -- Answers.pushPrefix
-              if isTaken then F[10](key, cost) end -- KeyState.take
-              for index, limit in ipairs(key.limits) do
-                local state = key.states[index]
-                local takenBit = isTaken and index == 1 and 1 or 0
-                do
-                  local item = 2 * (state[1] - now) + takenBit
-                  length = length + 1
-                  items[length] = item
-                end
-                if not (limit.partUs == 0) then
-                  for number = 2, #state do
-                    do
-                      local item = state[number]
-                      length = length + 1
-                      items[length] = item
+            else
+              F[86] = function(position, cost) -- checkOnce
+                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+                local watchedParts = key.policy.hasThresholds and { { position = position } }
+                local levelsBefore = watchedParts and F[99](watchedParts) -- Levels.ofParts
+                local delay = F[5](key, cost) -- KeyState.peek
+                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+                local heldUnits = not isTaken and key.ledger and F[52](key) or 0 -- Holds.heldUnits
+                F[75](key, heldUnits, '') -- Answers.pushPrefix
+                if isTaken then F[10](key, cost) end -- KeyState.take
+                for index, limit in ipairs(key.limits) do
+                  local state = key.states[index]
+                  local takenBit = isTaken and index == 1 and 1 or 0
+                  do
+                    local item = 2 * (state[1] - now) + takenBit
+                    length = length + 1
+                    items[length] = item
+                  end
+                  if not (limit.partUs == 0) then
+                    for number = 2, #state do
+                      do
+                        local item = state[number]
+                        length = length + 1
+                        items[length] = item
+                      end
                     end
                   end
                 end
+                if levelsBefore then F[100](levelsBefore, F[99](watchedParts)) end -- Levels.push, Levels.ofParts
               end
-              if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
             end
-          else
-            F[88] = function(parts, blockUs) -- blockKey
+          elseif n <= 87 then
+            F[87] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- readKey
               changed[position] = key
               if blockUs then
-                F[107](key, blockUs) -- Metadata.block
+                F[106](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[103](key) -- ownMetadata
+                  local metadata = F[102](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3288,23 +3270,23 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          end
-        elseif n <= 90 then
-          if n <= 89 then
-            F[89] = function(parts) -- peekKeys
+          else
+            F[88] = function(parts) -- peekKeys
               length = length + 1
               items[length] = 0
               F[74](parts) -- Answers.pushPeeks
             end
-          else
-            F[90] = function(text, offset, keyName) -- Counts.decode
+          end
+        elseif n <= 90 then
+          if n <= 89 then
+            F[89] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[127](rule) or F[128](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[125](limit, limitText) end -- nameLimit
+                local limit = F[126](rule) or F[127](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[124](limit, limitText) end -- setIdentity
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3315,74 +3297,76 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
+          else
+            F[90] = function(counts) -- Counts.encode
+              local texts, states = {}, ''
+              for index, count in ipairs(counts) do
+                texts[index] = count.limit.text
+                states = states .. pack(F[57](#count.state), unpack(count.state)) -- Numbers.formatOf
+              end
+              return table.concat(texts, ';') .. '|' .. states
+            end
           end
         elseif n <= 91 then
-          F[91] = function(counts) -- Counts.encode
-            local texts, states = {}, ''
-            for index, count in ipairs(counts) do
-              texts[index] = count.limit.text
-              states = states .. pack(F[57](#count.state), unpack(count.state)) -- Numbers.formatOf
-            end
-            return table.concat(texts, ';') .. '|' .. states
-          end
-        else
-          F[92] = function(count) -- Counts.endOf
+          F[91] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+          end
+        else
+          F[92] = function(count) -- Counts.usedOf
+            local limit = count.limit
+            if not limit.kind or limit.kind == 'concurrency' then
+              return 0
+            elseif limit.kind == 'sliding-log' then
+              return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+            elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+            local copy = { unpack(count.state) }
+            limit.algorithm.advance(limit, copy)
+            return limit.algorithm.consumed(limit, copy)
           end
         end
       elseif n <= 100 then
         if n <= 96 then
           if n <= 94 then
             if n <= 93 then
-              F[93] = function(count) -- Counts.usedOf
-                local limit = count.limit
-                if not limit.kind or limit.kind == 'concurrency' then
-                  return 0
-                elseif limit.kind == 'sliding-log' then
-                  return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
-                elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-                local copy = { unpack(count.state) }
-                limit.algorithm.advance(limit, copy)
-                return limit.algorithm.consumed(limit, copy)
-              end
-            else
-              F[94] = function(merged) -- Counts.mergedUnits
+              F[93] = function(merged) -- Counts.mergedUnits
                 if now >= merged.ends then
                   return 0
                 elseif now <= merged.from then return merged.units end
                 return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
               end
+            else
+              F[94] = function(merged, count) -- mergeCount
+                local ends = F[91](count) -- Counts.endOf
+                local from = count.limit.kind == 'bucket' and now or ends
+                return { units = math.max(F[93](merged), F[92](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+              end
             end
           elseif n <= 95 then
-            F[95] = function(merged, count) -- mergeCount
-              local ends = F[92](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[94](merged), F[93](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+            F[95] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[91](count) -- Counts.endOf
             end
           else
-            F[96] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[92](count) -- Counts.endOf
-            end
-          end
-        elseif n <= 98 then
-          if n <= 97 then
-            F[97] = function(takenAt, marks, lacking, undoneRecord, deniedUs, hold, ...) -- readGiveOptions
-              local options = { receipt = { takenAt = takenAt < 0 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }, undoneRecord = undoneRecord, deniedUs = deniedUs, record = F[65](...) } -- Records.fromArguments
+            F[96] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+              local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
+              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[65](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
               end
               return options
             end
-          else
-            F[98] = function(parts, ...) -- Give.run
-              local options = F[97](...) -- readGiveOptions
+          end
+        elseif n <= 98 then
+          if n <= 97 then
+            F[97] = function(parts, ...) -- Give.run
+              local options = F[96](...) -- readOptions
               local record, units = options.record, parts[1].cost
-              if options.undoneRecord then
+              local isRollback = options.takeRecordPosition ~= false
+              if isRollback then
                 do
-                  local position = options.undoneRecord
+                  local position = options.takeRecordPosition
                   local deniedUs = options.deniedUs
                   local record2, record_ends = nil
                   repeat
@@ -3415,7 +3399,6 @@ if nextKey or list and list[commandAt] then
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- readKey
               changed[position] = key
-              local isRollback = options.undoneRecord ~= false
               local isGiven
               repeat
                 local receipt = options.receipt
@@ -3435,7 +3418,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[114](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -3452,7 +3435,7 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[118](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
                           local position2 = hasMark and mark or newestMark - givenUs
@@ -3528,14 +3511,14 @@ if nextKey or list and list[commandAt] then
                 F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
               end
             end
+          else
+            F[98] = function(key, limit, state) -- levelOf
+              local since = limit.algorithm.hasPeriods and state[1] or 0
+              return math.max(limit.algorithm.consumed(limit, state) - F[52](key, since), 0) -- Holds.heldUnits
+            end
           end
         elseif n <= 99 then
-          F[99] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[52](key, since), 0) -- Holds.heldUnits
-          end
-        else
-          F[100] = function(parts) -- Levels.ofParts
+          F[99] = function(parts) -- Levels.ofParts
             local levels = nil
             for _2, part in ipairs(parts) do
               if byKey[part.position].hasThresholds then
@@ -3543,46 +3526,46 @@ if nextKey or list and list[commandAt] then
                 F[5](key, 0) -- KeyState.peek
                 levels = levels or {}
                 for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[99](key, limit, key.states[index]) -- levelOf
+                  levels[#levels + 1] = F[98](key, limit, key.states[index]) -- levelOf
                 end
               end
             end
             return levels
           end
+        else
+          F[100] = function(before, after) -- Levels.push
+            length = length + 1
+            items[length] = '!'
+            for _2, level in ipairs(before) do
+              length = length + 1
+              items[length] = level
+            end
+            for _2, level in ipairs(after) do
+              length = length + 1
+              items[length] = level
+            end
+          end
         end
       elseif n <= 104 then
         if n <= 102 then
           if n <= 101 then
-            F[101] = function(before, after) -- Levels.push
-              length = length + 1
-              items[length] = '!'
-              for _2, level in ipairs(before) do
-                length = length + 1
-                items[length] = level
-              end
-              for _2, level in ipairs(after) do
-                length = length + 1
-                items[length] = level
-              end
+            F[101] = function(choice) -- Metadata.forChoice
+              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
           else
-            F[102] = function(choice) -- Metadata.forChoice
-              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+            F[102] = function(key) -- unshare
+              if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+              return key.metadata
             end
           end
         elseif n <= 103 then
-          F[103] = function(key) -- ownMetadata
-            if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-            return key.metadata
-          end
-        else
-          F[104] = function(key) -- readMarkedPiece
+          F[103] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[103](key) -- ownMetadata
+            local metadata = F[102](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -3590,22 +3573,22 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        end
-      elseif n <= 106 then
-        if n <= 105 then
-          F[105] = function(key) -- Metadata.loadInactive
-            local metadata = F[103](key) -- ownMetadata
+        else
+          F[104] = function(key) -- Metadata.loadInactive
+            local metadata = F[102](key) -- unshare
             if not metadata.inactive then
               local text = metadata.inactiveText
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[90](text, 25, key.name) or {} -- Counts.decode
+              metadata.inactive = F[89](text, 25, key.name) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
-        else
-          F[106] = function(key) -- Metadata.encodeHeader
+        end
+      elseif n <= 106 then
+        if n <= 105 then
+          F[105] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3618,40 +3601,40 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[91](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[90](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
+        else
+          F[106] = function(key, blockUs) -- Metadata.block
+            local metadata = F[102](key) -- unshare
+            if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+          end
         end
       elseif n <= 107 then
-        F[107] = function(key, blockUs) -- Metadata.block
-          local metadata = F[103](key) -- ownMetadata
-          if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
-        end
-      else
-        F[108] = function(key) -- Metadata.storeChoice
+        F[107] = function(key) -- Metadata.storeChoice
           if key.metadata.isShared then
             key.metadata = key.policy.metadata
           else
             key.metadata.choice = key.policy.choice
           end
         end
+      else
+        F[108] = function(items2) -- OldestWaiters.decodeWaiter
+          local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
+          local places = {}
+          for index = 4, #items2, 2 do
+            places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
+          end
+          return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
+        end
       end
     elseif n <= 123 then
       if n <= 115 then
         if n <= 111 then
           if n <= 109 then
-            F[109] = function(items2) -- OldestWaiters.decodeWaiter
-              local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
-              local places = {}
-              for index = 4, #items2, 2 do
-                places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
-              end
-              return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
-            end
-          elseif n <= 110 then
-            F[110] = function(place) -- readOldest
+            F[109] = function(place) -- readOldest
               local value = place.position and values[place.position]
               if not value or #value < 24 then return nil end
               local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
@@ -3659,86 +3642,84 @@ if nextKey or list and list[commandAt] then
               if not isCurrent then return nil end
               return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
             end
-          else
-            F[111] = function(waiter, partIndex) -- OldestWaiters.isBehind
-              local oldest = F[110](waiter.places[partIndex]) -- readOldest
+          elseif n <= 110 then
+            F[110] = function(waiter, partIndex) -- OldestWaiters.isBehind
+              local oldest = F[109](waiter.places[partIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
+            end
+          else
+            F[111] = function(oldLimit, mark, limit) -- carryMark
+              if not F[131](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+              local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
+              return hasMoved and -mark or mark
             end
           end
         elseif n <= 113 then
           if n <= 112 then
-            F[112] = function(oldLimit, mark, limit) -- carryMark
-              if not F[132](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
-              local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
-              return hasMoved and -mark or mark
+            F[112] = function(passed) -- createRefunds
+              return { passed = passed, positions = {}, sizes = {} }
             end
           else
-            F[113] = function(passed) -- createRefunds
-              return { passed = passed, positions = {}, sizes = {} }
+            F[113] = function(refunds) -- totalOf
+              local total = refunds.passed
+              for index = 1, #refunds.sizes do
+                total = total + refunds.sizes[index]
+              end
+              return total
             end
           end
         elseif n <= 114 then
-          F[114] = function(refunds) -- totalOf
-            local total = refunds.passed
-            for index = 1, #refunds.sizes do
-              total = total + refunds.sizes[index]
-            end
-            return total
+          F[114] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[113](refunds) -- totalOf
           end
         else
-          F[115] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[114](refunds) -- totalOf
+          F[115] = function(refunds, fullAt) -- Refunds.markTaken
+            local position = F[114](refunds, fullAt) -- Refunds.positionOf
+            local lastPosition = refunds.positions[#refunds.positions]
+            if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[113](refunds), {}, {} end -- totalOf
+            return position
           end
         end
       elseif n <= 119 then
         if n <= 117 then
           if n <= 116 then
-            F[116] = function(refunds, fullAt) -- Refunds.markTaken
-              local position = F[115](refunds, fullAt) -- Refunds.positionOf
-              local lastPosition = refunds.positions[#refunds.positions]
-              if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[114](refunds), {}, {} end -- totalOf
-              return position
-            end
-          else
-            F[117] = function(policy) -- rulesIdOf
+            F[116] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
-          end
-        elseif n <= 118 then
-          F[118] = function(numbers) -- splitByLimit
-            local byLimit, at = {}, 1
-            while true do
-              local passed, count = numbers[at], numbers[at + 1]
-              if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
-              at = at + 2
-              local refunds = F[113](passed) -- createRefunds
-              for index = 1, count do
-                refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
+          else
+            F[117] = function(numbers) -- splitByLimit
+              local byLimit, at = {}, 1
+              while true do
+                local passed, count = numbers[at], numbers[at + 1]
+                if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
                 at = at + 2
+                local refunds = F[112](passed) -- createRefunds
+                for index = 1, count do
+                  refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
+                  at = at + 2
+                end
+                byLimit[#byLimit + 1] = refunds
               end
-              byLimit[#byLimit + 1] = refunds
             end
           end
-        else
-          F[119] = function(key, text) -- Refunds.decode
+        elseif n <= 118 then
+          F[118] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[118](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[117](key.policy) then return stored end -- rulesIdOf
+            local stored = F[117](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[116](key.policy) then return stored end -- rulesIdOf
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[114](refunds)) -- totalOf
+              largest = math.max(largest, F[113](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, #key.limits do
-              byLimit[index] = F[113](largest) -- createRefunds
+              byLimit[index] = F[112](largest) -- createRefunds
             end
             return byLimit
           end
-        end
-      elseif n <= 121 then
-        if n <= 120 then
-          F[120] = function(byLimit, policy) -- Refunds.encode
+        else
+          F[119] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
               local numbers = { refunds.passed, #refunds.positions }
@@ -3748,10 +3729,12 @@ if nextKey or list and list[commandAt] then
               text = text .. pack(F[57](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
             end
-            return hasAny and F[117](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[116](policy) .. text or '' -- rulesIdOf
           end
-        else
-          F[121] = function(limit, state, clearsPrevious) -- clearLimit
+        end
+      elseif n <= 121 then
+        if n <= 120 then
+          F[120] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
               if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
               if now < state[3] then state[2] = state[5] end
@@ -3763,59 +3746,59 @@ if nextKey or list and list[commandAt] then
             end
             return nil
           end
+        else
+          F[121] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+            if onlyLimit then
+              do
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- readKey
+                changed[position] = key
+                local limit = key.limits[onlyLimit]
+                F[120](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                if limit.entries then F[50](limit.entries) end -- Entries.delete
+              end
+            else
+              do
+                local position = parts[1].position
+                local key = changed[position] or F[3](position, false) -- readKey
+                changed[position] = key
+                local ledger = F[16](key) -- Ledger.open
+                ledger.resetAt = now
+                ledger.entries = ''
+                ledger.ends = math.max(ledger.ends, now + 86400000000)
+                values[position], changed[position] = false, nil
+                local key2 = changed[position] or F[3](position, false) -- readKey
+                changed[position] = key2
+                key2.ledger = ledger
+                if not clearsPrevious then
+                  do
+                    local inactive = F[104](key2) -- Metadata.loadInactive
+                    local oldInactive = F[104](key) -- Metadata.loadInactive
+                    for _2, count in ipairs(oldInactive) do
+                      local totalUntil = count.limit.keepsPrevious and F[120](count.limit, count.state) -- clearLimit
+                      if totalUntil then
+                        inactive[#inactive + 1] = count
+                        key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
+                      end
+                    end
+                    local hasTotal = #inactive > 0
+                    for index, limit in ipairs(key.limits) do
+                      local totalUntil = F[120](limit, key.states[index]) -- clearLimit
+                      hasTotal = hasTotal or totalUntil ~= nil
+                    end
+                    if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
+                  end
+                end
+                call('DEL', key2.name)
+              end
+            end
+            length = length + 1
+            items[length] = 1
+            F[20](parts) -- Answers.pushStates
+          end
         end
       elseif n <= 122 then
-        F[122] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
-          if onlyLimit then
-            do
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- readKey
-              changed[position] = key
-              local limit = key.limits[onlyLimit]
-              F[121](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-              if limit.entries then F[50](limit.entries) end -- Entries.delete
-            end
-          else
-            do
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- readKey
-              changed[position] = key
-              local ledger = F[16](key) -- Ledger.open
-              ledger.resetAt = now
-              ledger.entries = ''
-              ledger.ends = math.max(ledger.ends, now + 86400000000)
-              values[position], changed[position] = false, nil
-              local key2 = changed[position] or F[3](position, false) -- readKey
-              changed[position] = key2
-              key2.ledger = ledger
-              if not clearsPrevious then
-                do
-                  local inactive = F[105](key2) -- Metadata.loadInactive
-                  local oldInactive = F[105](key) -- Metadata.loadInactive
-                  for _2, count in ipairs(oldInactive) do
-                    local ends = count.limit.keepsPrevious and F[121](count.limit, count.state) -- clearLimit
-                    if ends then
-                      inactive[#inactive + 1] = count
-                      key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, ends)
-                    end
-                  end
-                  local hasTotal = #inactive > 0
-                  for index, limit in ipairs(key.limits) do
-                    local ends = F[121](limit, key.states[index]) -- clearLimit
-                    hasTotal = hasTotal or ends ~= nil
-                  end
-                  if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
-                end
-              end
-              call('DEL', key2.name)
-            end
-          end
-          length = length + 1
-          items[length] = 1
-          F[20](parts) -- Answers.pushStates
-        end
-      else
-        F[123] = function(durationUs) -- formatDuration
+        F[122] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3823,160 +3806,178 @@ if nextKey or list and list[commandAt] then
           end
           return nil
         end
+      else
+        F[123] = function(limit) -- impliedId
+          if limit.kind == 'calendar-window' then
+            return F[23](limit.rule) -- CalendarWindow.impliedId
+          elseif limit.kind == 'bucket' then
+            return '/1s'
+          elseif limit.kind == 'concurrency' then return '/concurrency' end
+          return '/' .. (limit.windowUs and F[122](limit.windowUs) or limit.rule) -- formatDuration
+        end
       end
     elseif n <= 131 then
       if n <= 127 then
         if n <= 125 then
           if n <= 124 then
-            F[124] = function(limit) -- impliedId
-              if limit.kind == 'calendar-window' then
-                return F[23](limit.rule) -- CalendarWindow.impliedId
-              elseif limit.kind == 'bucket' then
-                return '/1s'
-              elseif limit.kind == 'concurrency' then return '/concurrency' end
-              return '/' .. (limit.windowUs and F[123](limit.windowUs) or limit.rule) -- formatDuration
+            F[124] = function(limit, text) -- setIdentity
+              limit.text = text
+              limit.needsSameId = string.sub(text, 1, 1) == '~'
+              limit.countId = limit.needsSameId and string.sub(text, 2) or text
+              limit.rule = string.match(limit.countId, '[^=]*$')
+              limit.id = string.match(limit.countId, '^(.*)=') or F[123](limit) -- impliedId
             end
           else
-            F[125] = function(limit, text) -- nameLimit
-              limit.text = text
-              limit.isOwnRule = string.sub(text, 1, 1) == '~'
-              limit.countId = limit.isOwnRule and string.sub(text, 2) or text
-              limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[124](limit) -- impliedId
+            F[125] = function(rule, pattern) -- numbersIn
+              local numbers = { string.match(rule, pattern) }
+              for index = 1, #numbers do
+                numbers[index] = tonumber(numbers[index])
+                if numbers[index] == 0 or numbers[index] >= 2 ^ 53 then return nil end
+              end
+              return numbers[1] and numbers
             end
           end
         elseif n <= 126 then
-          F[126] = function(rule, pattern) -- numbersIn
-            local numbers = { string.match(rule, pattern) }
-            for index = 1, #numbers do
-              numbers[index] = tonumber(numbers[index])
-              if numbers[index] == 0 or numbers[index] >= 2 ^ 53 then return nil end
-            end
-            return numbers[1] and numbers
-          end
-        else
-          F[127] = function(rule) -- createKnownLimit
+          F[126] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[126]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[125]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
-        end
-      elseif n <= 129 then
-        if n <= 128 then
-          F[128] = function(rule) -- createUnknownLimit
+        else
+          F[127] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
-        else
-          F[129] = function(policy) -- Rules.nameLimits
+        end
+      elseif n <= 129 then
+        if n <= 128 then
+          F[128] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[125](limit, nextText()) -- nameLimit
+              F[124](limit, nextText()) -- setIdentity
             end
+          end
+        else
+          F[129] = function(limit) -- familyOf
+            if limit.kind == 'bucket' then
+              return 'bucket'
+            elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+              return limit.windowUs
+            elseif limit.kind == 'calendar-window' then return F[23](limit.rule) end -- CalendarWindow.impliedId
+            return limit.rule
           end
         end
       elseif n <= 130 then
-        F[130] = function(limit) -- familyOf
-          if limit.kind == 'bucket' then
-            return 'bucket'
-          elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
-            return limit.windowUs
-          elseif limit.kind == 'calendar-window' then return F[23](limit.rule) end -- CalendarWindow.impliedId
-          return limit.rule
+        F[130] = function(first, second) -- SameLimit.hasSameFamily
+          return F[129](first) == F[129](second) -- familyOf, familyOf
         end
       else
-        F[131] = function(first, second) -- SameLimit.hasSameFamily
-          return F[130](first) == F[130](second) -- familyOf, familyOf
+        F[131] = function(first, second) -- SameLimit.hasSamePace
+          return F[130](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
         end
       end
     elseif n <= 135 then
       if n <= 133 then
         if n <= 132 then
-          F[132] = function(first, second) -- SameLimit.hasSamePace
-            return F[131](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+          F[132] = function(limit) -- hasName
+            return not find(limit.id, '/', 1, true)
           end
         else
-          F[133] = function(limit) -- hasName
-            return not find(limit.id, '/', 1, true)
+          F[133] = function(oldCounts, limits) -- countUses
+            local byId, byUnit = {}, { permits = 0, units = 0 }
+            local addUse = function(limit)
+              byId[limit.id] = (byId[limit.id] or 0) + 1
+              byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
+            end
+            for _2, count in ipairs(oldCounts) do
+              addUse(count.limit)
+            end
+            for _2, limit in ipairs(limits) do
+              addUse(limit)
+            end
+            return { byId = byId, byUnit = byUnit }
           end
         end
       elseif n <= 134 then
-        F[134] = function(oldCounts, limits) -- countUses
-          local byId, byUnit = {}, { permits = 0, units = 0 }
-          local addUse = function(limit)
-            byId[limit.id] = (byId[limit.id] or 0) + 1
-            byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
-          end
-          for _2, count in ipairs(oldCounts) do
-            addUse(count.limit)
-          end
-          for _2, limit in ipairs(limits) do
-            addUse(limit)
-          end
-          return { byId = byId, byUnit = byUnit }
-        end
-      else
-        F[135] = function(old, new, uses) -- isSameLimit
+        F[134] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
-          if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.isOwnRule or new.isOwnRule then return false end
-          if F[133](old) and F[133](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[133](old) or F[133](new)) and F[132](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
+          if F[132](old) and F[132](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[132](old) or F[132](new)) and F[131](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
+        end
+      else
+        F[135] = function(oldCounts, limit, uses) -- findSameCount
+          for _2, count in ipairs(oldCounts) do
+            if F[134](count.limit, limit, uses) then return count end -- isSameLimit
+          end
+          return nil
         end
       end
     elseif n <= 137 then
       if n <= 136 then
-        F[136] = function(oldCounts, limit, uses) -- findSameCount
-          for _2, count in ipairs(oldCounts) do
-            if F[135](count.limit, limit, uses) then return count end -- isSameLimit
-          end
-          return nil
-        end
-      else
-        F[137] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[134](oldCounts, limits) -- countUses
+        F[136] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[133](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[136](oldCounts, limit, uses) -- findSameCount
-            if count and F[131](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[135](oldCounts, limit, uses) -- findSameCount
+            if count and F[130](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
-      end
-    elseif n <= 138 then
-      F[138] = function(parts) -- TakeOrCharge.run
-        local replyLength = length
-        local isAllowed, delays = F[9](parts) -- Take.run
-        if not delays then return end
-        for index, part in ipairs(parts) do
-          local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
-          if not wasTaken and part.cost > 0 then
-            do
-              local position = part.position
-              local key = changed[position] or F[3](position, false) -- readKey
-              changed[position] = key
-              if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
-              F[54](key, part.cost) -- KeyState.charge
+      else
+        F[137] = function(parts) -- TakeOrCharge.run
+          local replyLength = length
+          local isAllowed, delays = F[9](parts) -- Take.run
+          if not delays then return end
+          for index, part in ipairs(parts) do
+            local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
+            if not wasTaken and part.cost > 0 then
+              do
+                local position = part.position
+                local key = changed[position] or F[3](position, false) -- readKey
+                changed[position] = key
+                if key.policy.hasCounts then F[107](key) end -- Metadata.storeChoice
+                F[54](key, part.cost) -- KeyState.charge
+              end
             end
           end
-        end
-        if not isAllowed then
-          for index = replyLength + 1, length do
-            items[index] = nil
+          if not isAllowed then
+            for index = replyLength + 1, length do
+              items[index] = nil
+            end
+            length = replyLength
+            length = length + 1
+            items[length] = 0
+            F[74](parts) -- Answers.pushPeeks
           end
-          length = replyLength
-          length = length + 1
-          items[length] = 0
-          F[74](parts) -- Answers.pushPeeks
         end
+      end
+    elseif n <= 138 then
+      F[138] = function(key, addition) -- Tallies.add
+        local ledger = F[16](key) -- Ledger.open
+        local ownName = string.format('%-8s', addition.name)
+        local ownStart = now - now % addition.windowUs
+        local ownEnd = ownStart + addition.windowUs
+        local ownTotal, kept = addition.minTotal, ''
+        for offset = 1, #ledger.entries, 40 do
+          local start, total, _2, ends, name = unpackNumbers('<ddddc8', ledger.entries, offset)
+          if name == ownName then
+            if start == ownStart and ends == ownEnd then ownTotal = math.max(ownTotal, total) end
+          elseif name == '        ' or ends > now then kept = kept .. string.sub(ledger.entries, offset, offset + 40 - 1) end
+        end
+        ownTotal = ownTotal + addition.amount
+        ledger.entries = kept .. pack('<ddddc8', ownStart, ownTotal, 0, ownEnd, ownName)
+        ledger.ends = math.max(ledger.ends, ownEnd)
+        return ownTotal
       end
     else
       F[139] = function(parts) -- Usage.run
@@ -4034,4 +4035,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 75eff55f3a4bd93164e3f81a34072c824dd877cf and "user_script:12", see line 12.
+-- If an error of Redis names the script aa2881e973260bcdedda79490fcc3f3be6b95677 and "user_script:12", see line 12.

@@ -23,10 +23,10 @@ export const USAGE = {
   /** Room for a function costs every call 50 instructions. Those of these files get it only if a call needs one. */
   rareFiles:
     words(`answers certain-excess changed-limits checks commands counts give levels metadata oldest-waiters
-    receipts refunds reset-key rules same-limit take-or-charge usage`),
+    receipts refunds reset-key rules same-limit take-or-charge tallies usage`),
   /** The second stage inlines a function that has only one caller, and also these. */
   inlined:
-    words(`Reply.push Reply.pushWait Policies.splitHeader readStates latestUse readHead refillTime
+    words(`Reply.push Reply.pushWait Policies.splitHeader readStates allUnusedFrom readHead refillTime
     Holds.changeKey endHold findPart Records.readPart Records.readParts PartAnswer.readMarks Records.read
     Keys.forChange KeyState.giveBack setEntryUnits`),
   /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */

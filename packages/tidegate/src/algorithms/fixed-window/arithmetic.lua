@@ -12,13 +12,13 @@ local now = Call.now
 -- The state: the start of the window, and the units taken in it.
 local START, COUNT = WindowCount.START, WindowCount.COUNT
 
--- Windows start at multiples of `gridUs`. That is 1 if the first request of a key starts its window, and false if the
--- windows are aligned to the clock.
-local function create(capacity, windowUs, gridUs)
-  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = gridUs or windowUs }
+-- Windows are aligned to the clock, unless the first request of a key starts its window. Either way they start at a
+-- multiple of `gridUs`: in the second case, at any microsecond.
+local function create(capacity, windowUs, startsOnRequest)
+  return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
 end
 
--- A rule is "fw,<windowUs>", or "fw,<windowUs>,1" with that grid.
+-- A rule names the stored format: "fw,<windowUs>", with ",1" at its end for `startsOnRequest`.
 local function parseRule(rule, numbersIn)
   return numbersIn(rule, '^fw,(%d+)$') or numbersIn(rule, '^fw,(%d+),(1)$')
 end

@@ -57,7 +57,7 @@ local function consumed(limit, state)
 end
 
 -- Returns the longest rest of a window at which `previous` weighs at most `spare` units.
-local function leftFor(limit, previous, spare)
+local function longestRestWithin(limit, previous, spare)
   local leftUs = math.floor((spare / previous) * limit.windowUs)
 
   -- Rounding may have put that estimate a little off in either direction.
@@ -87,7 +87,7 @@ local function wait(limit, state, cost)
     return 0
   end
 
-  local leftUs = leftFor(limit, previous, spare)
+  local leftUs = longestRestWithin(limit, previous, spare)
   return windowEnd - leftUs - now
 end
 

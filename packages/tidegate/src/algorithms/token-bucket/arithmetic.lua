@@ -30,9 +30,14 @@ local MAX_EXACT = 2 ^ 52
 -- The longest time to fill: 100 years.
 local MAX_FILL_US = 36500 * 86400000000
 
+-- More units than rounding can add to an estimate of the units in use.
+local ESTIMATE_MARGIN = 3
+
 -- A waiter whose cost takes less than FAST_US may start LEAD_US before its slot, as in leaky-bucket/arithmetic.ts.
 local FAST_US = 100000
 local LEAD_US = 5000
+
+-- Only the next four functions know how the ceiling and the rest are packed.
 
 local function joinCeilingAndRest(limit, ceiling, rest)
   return ceiling * limit.units + rest
@@ -46,6 +51,12 @@ local function ceilingOf(limit, state)
   return (state[CEILING_AND_REST] - restOf(limit, state)) / limit.units
 end
 
+-- A rough test, which spares most calls the exact one. The division gives the ceiling and less than one unit more, for
+-- the rest. So a margin of two units covers that and any rounding.
+local function isFarBelowCeiling(limit, state, untilFullUs)
+  return untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs
+end
+
 -- Returns a time in whole microseconds. Its part may be negative, as in the difference of two times.
 local function roundUp(wholeUs, part)
   return part > 0 and wholeUs + 1 or wholeUs
@@ -53,11 +64,6 @@ end
 
 local function isLonger(wholeUs, part, otherUs, otherPart)
   return wholeUs > otherUs or (wholeUs == otherUs and part > otherPart)
-end
-
--- A rough test, which spares most calls the exact one. Its margin of two units covers the rest and any rounding.
-local function isFarBelowCeiling(limit, state, untilFullUs)
-  return untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs
 end
 
 -- Returns the time in which `count` units return, as whole microseconds and a part.
@@ -153,7 +159,7 @@ local function consumedOfBucket(limit, state)
 
   -- Search the fewest units that take this long to return. Rounding may have raised the estimate, so begin below it.
   local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
-  local used = math.max(estimate - 3, 0)
+  local used = math.max(estimate - ESTIMATE_MARGIN, 0)
   while true do
     local usedUs, usedPart = refillTime(limit, used)
     if not isLonger(untilFullUs, rest, usedUs, usedPart) then
@@ -193,16 +199,21 @@ local function refillBy(limit, state, wholeUs, part)
   return roundUp(oldFullAt - fullAt, part)
 end
 
+-- A leaky bucket is a queue: each request gets a slot, and is delayed until then. Later delays rest on the slots before
+-- them. So it takes back only the last slot, and only in a rollback, whose request never ran.
+local function isUnusedLastSlot(limit, state, mark, isRollback)
+  return isRollback and mark == state[FULL_AT] and limit.wholeUs > 0
+end
+
 -- Gives back units that would all have returned by themselves at the instant `mark`, as far as they have not yet.
 -- Example: at 10/s, 5 units are worth 500 ms. If their mark is only 200 ms ahead, 200 ms are given back.
 -- Returns the time given back, rounded up: units taken later return earlier by this much.
 local function give(limit, state, count, mark, isRollback)
-  -- A leaky bucket takes back only its last slot, of a request that never ran. Later delays rest on all other slots.
-  local isUnusedLastSlot = isRollback and mark == state[FULL_AT] and limit.wholeUs > 0
-  if not (limit.isTokenBucket or isUnusedLastSlot) then
+  if not (limit.isTokenBucket or isUnusedLastSlot(limit, state, mark, isRollback)) then
     return 0
   end
 
+  -- maxUnits() is never below the capacity, so most calls can skip it.
   local given = count <= limit.capacity and count or math.min(count, maxUnits(limit))
   local givenUs, givenPart = refillTime(limit, given)
   if givenUs >= mark - now then

@@ -1,10 +1,16 @@
 -- Writes the answers that take nothing: the current states of keys, and the answers to retries.
 --
--- A retry is a command whose id has a record (records.lua) or a permit already. Its answer is:
+-- A part is one key of a command, and a permit the units that a concurrency limit has granted under an id. A retry is a
+-- command whose id has a permit already, or a record: the stored first answer (records.lua). Its answer is:
 --
 --   status | instant | units of its permit, or 0 | microseconds left for that permit, or 0 | answer for each part
 --
--- The instant is that of the first answer; for DENIED_BEFORE it is the end of the record. reply.lua has the statuses.
+--   status            the first answer was                    the parts have        the instant is
+--   RECORDED_DONE     allowed                                 the recorded states   that of the first answer
+--   RECORDED_DENIAL   denied                                  the recorded states   that of the first answer
+--   DONE_BEFORE       allowed, under other limits             the current states    that of the first answer
+--   DENIED_BEFORE     revoked, or denied under other limits   the current states    the end of the record
+--   HELD_ALREADY      not recorded, but its permit lasts      the current states    now
 
 local Call = require('call')
 local KeyState = require('key-state')
@@ -52,8 +58,13 @@ local function pushRetryStatus(status, instant, permit)
   Reply.push(permit and permit.ends - Call.now or 0)
 end
 
+local function endsSooner(permit, other)
+  return permit and (not other or permit.ends < other.ends)
+end
+
+-- Either permit may be nil.
 local function firstToEnd(permit, other)
-  return other and (not permit or other.ends < permit.ends) and other or permit
+  return endsSooner(other, permit) and other or permit
 end
 
 -- Looks for the permit on each key to which the recorded take gave it. Returns the one that ends first, and whether
@@ -96,7 +107,8 @@ local function repeatVerdict(parts, record, isAllowed, permit)
 end
 
 -- Answers a command from its record. Returns false if there is none.
--- `wanted` is the record as the command describes it, see Records.fromArguments(). `permitId` is optional.
+-- `wanted` has the `position` of the record in KEYS, the `request`, which identifies what the command asks for, and the
+-- `hash` of its limits. `permitId` is optional.
 function Answers.repeatRecorded(parts, wanted, permitId)
   local record = Records.read(wanted.position)
   if not record then
@@ -118,7 +130,8 @@ function Answers.repeatRecorded(parts, wanted, permitId)
   local isAllowed = not isRevoked and record.status ~= Records.DENIED
 
   -- The recorded states are of use only with the same verdict and the same limits.
-  if not isRevoked and record.hash == wanted.hash then
+  local hasSameLimits = record.hash == wanted.hash
+  if hasSameLimits and not isRevoked then
     pushRetryStatus(isAllowed and Reply.RECORDED_DONE or Reply.RECORDED_DENIAL, record.answeredAt, permit)
     pushRecordedParts(recordedParts)
   else

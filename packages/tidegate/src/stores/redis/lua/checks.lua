@@ -31,8 +31,8 @@ end
 -- A cost of 0 changes nothing, and one below 0 only peeks.
 local function checkOnce(position, cost)
   local key = cost > 0 and Keys.forChange(position) or Keys.forPeek(position)
-  local parts = key.policy.hasThresholds and { { position = position } }
-  local levelsBefore = parts and Levels.ofParts(parts)
+  local watchedParts = key.policy.hasThresholds and { { position = position } }
+  local levelsBefore = watchedParts and Levels.ofParts(watchedParts)
 
   local delay = KeyState.peek(key, cost)
   local isTaken = cost >= 0 and not KeyState.denies(delay)
@@ -45,7 +45,7 @@ local function checkOnce(position, cost)
   pushShortStates(key, isTaken)
 
   if levelsBefore then
-    Levels.push(levelsBefore, Levels.ofParts(parts))
+    Levels.push(levelsBefore, Levels.ofParts(watchedParts))
   end
 end
 

@@ -126,13 +126,13 @@ end
 -- Sets the inactive counts in a key's metadata, and merges those that find no room.
 function Counts.setInactive(metadata, inactive)
   while #inactive > MAX_INACTIVE do
-    local first = 1
+    local nextToMerge = 1
     for index = 2, #inactive do
-      if mergeRankOf(inactive[index]) < mergeRankOf(inactive[first]) then
-        first = index
+      if mergeRankOf(inactive[index]) < mergeRankOf(inactive[nextToMerge]) then
+        nextToMerge = index
       end
     end
-    local count = table.remove(inactive, first)
+    local count = table.remove(inactive, nextToMerge)
     metadata.merged = mergeCount(metadata.merged, count)
   end
 

@@ -1,4 +1,5 @@
 -- The command that gives units back to a key: a refund, or the rollback of a take whose other keys were denied.
+-- A record is the stored answer to a command with an id, from which its retries are answered (records.lua).
 
 local Answers = require('answers')
 local Call = require('call')
@@ -11,16 +12,26 @@ local Reply = require('reply')
 
 local Give = {}
 
--- Names the arguments of the command. The receipt identifies the units, see receipts.lua.
---   takenAt          the instant of their take; -1 for the units taken last
---   marks, lacking   the lists of the receipt, or false
---   undoneRecord     for a rollback: the position of the take's record, which then denies retries for `deniedUs`
---   hold             if a reservation holds the units: [the start of their period, its ttl]
---   ...              the record of this command, if it has an id
-local function readGiveOptions(takenAt, marks, lacking, undoneRecord, deniedUs, hold, ...)
+-- The client sends this in place of an instant, to give back the units taken last.
+local TAKEN_LAST = -1
+
+-- A receipt identifies the units to give back (receipts.lua). Both lists are by limit, or false:
+--   marks     where the take has left the limit, such as the start of its window
+--   lacking   how many units less than the cost the limit gave, as a soft one may
+local function createReceipt(takenAt, marks, lacking)
+  return { takenAt = takenAt <= TAKEN_LAST and Numbers.NEVER or takenAt, marks = marks, lacking = lacking }
+end
+
+-- Names the arguments of the command. After those of the receipt, they are:
+--   takeRecordPosition   for a rollback, the position in KEYS of the take's record; false for a refund
+--   deniedUs             for how long that record then denies retries of the take
+--   hold                 if a reservation holds the units: [the start of their period, its ttl]
+--   ...                  the record of this command, if it has an id
+local function readOptions(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...)
+  local receipt = createReceipt(takenAt, marks, lacking)
   local options = {
-    receipt = { takenAt = takenAt < 0 and Numbers.NEVER or takenAt, marks = marks, lacking = lacking },
-    undoneRecord = undoneRecord,
+    receipt = receipt,
+    takeRecordPosition = takeRecordPosition,
     deniedUs = deniedUs,
     record = Records.fromArguments(...),
   }
@@ -39,20 +50,20 @@ local function markUndone(position, deniedUs)
   end
 end
 
--- Gives back the cost of the only part. Under an id, that happens only once.
+-- Gives back the cost of the command's only part, which is its key. Under an id, that happens only once.
 function Give.run(parts, ...)
-  local options = readGiveOptions(...)
+  local options = readOptions(...)
   local record, units = options.record, parts[1].cost
+  local isRollback = options.takeRecordPosition ~= false
 
-  if options.undoneRecord then
-    markUndone(options.undoneRecord, options.deniedUs)
+  if isRollback then
+    markUndone(options.takeRecordPosition, options.deniedUs)
   end
   if record and Answers.repeatRecorded(parts, record) then
     return
   end
 
   local key = Keys.forChange(parts[1].position)
-  local isRollback = options.undoneRecord ~= false
   local isGiven = KeyState.giveBack(key, units, options.receipt, isRollback)
   if isGiven and options.hold then
     Holds.changeKey(key, options.hold, -units)
@@ -63,7 +74,8 @@ function Give.run(parts, ...)
   Answers.pushStates(parts)
 
   if record then
-    local recordedPart = Records.encodePart(key.name, key.policy.rules, 0, answerAt)
+    local takenUnits = 0
+    local recordedPart = Records.encodePart(key.name, key.policy.rules, takenUnits, answerAt)
     Records.write(record, isGiven and Records.ALLOWED or Records.DENIED, recordedPart)
   end
 end

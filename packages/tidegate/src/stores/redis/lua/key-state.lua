@@ -52,7 +52,7 @@ function KeyState.denies(delay)
 end
 
 -- Returns the units to take from a limit: a soft bucket gives no more than it has left.
-local function ownUnits(limit, state, units)
+local function unitsToTake(limit, state, units)
   if not (limit.isSoft and limit.isTokenBucket) then
     return units
   end
@@ -68,7 +68,7 @@ function KeyState.take(key, cost, permit, unitsByLimit)
     local limit, state = limits[index], states[index]
     local units, take = cost, limit.algorithm.take
     if limit.isSoft then
-      units, take = ownUnits(limit, state, cost), limit.algorithm.charge
+      units, take = unitsToTake(limit, state, cost), limit.algorithm.charge
     end
 
     if units > 0 then
@@ -90,13 +90,13 @@ function KeyState.charge(key, units)
   for index, limit in ipairs(key.limits) do
     local state = key.states[index]
     limit.algorithm.advance(limit, state)
-    limit.algorithm.charge(limit, state, ownUnits(limit, state, units))
+    limit.algorithm.charge(limit, state, unitsToTake(limit, state, units))
   end
 end
 
 -- Returns the instant at which the units of a receipt would return to a token bucket by themselves. Their `mark` is
 -- that instant as of their take, and the bucket's `refunds` since then have brought it forward. Both are optional.
-local function returnOf(mark, takenAt, refunds)
+local function returnInstantOf(mark, takenAt, refunds)
   if mark and refunds then
     local instant = Refunds.instantOf(refunds, mark)
     return instant
@@ -119,7 +119,7 @@ local function giveToBucket(key, index, units, mark, takenAt)
 
   local fullAt = Numbers.later(state[TokenBucket.FULL_AT], Call.now)
   local newestMark = refunds and Refunds.positionOf(refunds, fullAt) or fullAt
-  local returnsAt = returnOf(mark, takenAt, refunds)
+  local returnsAt = returnInstantOf(mark, takenAt, refunds)
   local givenUs = limit.algorithm.give(limit, state, units, returnsAt)
 
   if givenUs > 0 and not areNewest(mark, newestMark, limit, refunds) then

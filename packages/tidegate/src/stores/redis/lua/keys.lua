@@ -33,7 +33,7 @@ local changed = { nil }
 local peeked = {}
 
 -- Returns the instant from which all limits of a key are as if never used, or any past one.
-local function latestUse(key)
+local function allUnusedFrom(key)
   local latest, limits = 0, key.policy.limits
   for index = 1, #limits do
     local limit = limits[index]
@@ -75,7 +75,7 @@ local function readUsualValue(key)
   end
   key.states, key.metadata = states, policy.metadata
 
-  local statesEnd = latestUse(key)
+  local statesEnd = allUnusedFrom(key)
   local ledgerEnd = ledgerAt <= #value and Ledger.load(key, ledgerAt) or 0
   key.oldEnd = Numbers.later(ledgerEnd, statesEnd)
   return true
@@ -215,8 +215,8 @@ end
 
 local function writeKey(key)
   local value, neededUntil = encodeValue(key)
-  local lastUse = latestUse(key)
-  local statesEnd = Numbers.later(lastUse, now)
+  local unusedFrom = allUnusedFrom(key)
+  local statesEnd = Numbers.later(unusedFrom, now)
   local newEnd = Numbers.later(neededUntil, statesEnd)
 
   -- A new key that is still unused is not worth storing.

@@ -1,5 +1,5 @@
 -- The ledger of a key: its last reset, the units that reservations hold (holds.lua), its tallies of doubtful denials
--- (certain-excess.lua), and the refunds to its token buckets (refunds.lua). Twin of memory/key-ledgers.ts.
+-- (tallies.lua), and the refunds to its token buckets (refunds.lua). Twin of memory/key-ledgers.ts.
 --
 -- Most keys have no ledger. It follows the states in the key's value, and all its numbers are doubles:
 --
@@ -8,8 +8,8 @@
 --   a tally   start of its window | total | 0     | end | its name, in eight characters
 --   then      the refunds, if there are any
 --
--- In memory it is { ends, resetAt, entries, refunds }. The entries stay one string. `refunds` is false if there are
--- none. Few commands need them, so they stay a string too, until open() decodes them into a list by limit.
+-- In memory it is { ends, resetAt, entries, refunds }, where the entries stay one string. Few commands need the
+-- refunds, so they stay text too. Read them only after open(): they are then a list by limit, or false for none.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -32,16 +32,6 @@ local function hasValidSize(value, offset)
   return #value >= offset + (HEAD_BYTES - 1) and (#value - offset + 1) % Numbers.BYTES == 0
 end
 
--- Whether anything follows the head.
-function Ledger.hasBody(value, offset)
-  return #value >= offset + HEAD_BYTES
-end
-
--- Returns only the end of a ledger, unchecked; false if no ledger has this size.
-function Ledger.readEnd(value, offset)
-  return hasValidSize(value, offset) and struct.unpack('<d', value, offset)
-end
-
 -- Returns the end of a ledger, its last reset, and the offset after its entries; nil if it is malformed.
 local function readHead(value, offset)
   if not hasValidSize(value, offset) then
@@ -57,23 +47,6 @@ local function readHead(value, offset)
   return ends, resetAt, refundsAt
 end
 
--- For the first stage: returns the end, the last reset and the entries of a ledger, which may be missing.
--- Returns nil if it has refunds or is malformed.
-function Ledger.readWithoutRefunds(value, offset)
-  if not value or #value < offset then
-    return 0, 0, ''
-  end
-
-  local ends, resetAt, refundsAt = readHead(value, offset)
-  if not ends or refundsAt <= #value then
-    return nil
-  end
-  if ends <= now then
-    return ends, 0, ''
-  end
-  return ends, resetAt, string.sub(value, offset + HEAD_BYTES)
-end
-
 -- Sets `key.ledger` from the key's value, unless the ledger has ended. Returns its end; nil if it is malformed.
 function Ledger.load(key, offset)
   local value = key.value
@@ -83,7 +56,7 @@ function Ledger.load(key, offset)
   end
 
   if ends <= now then
-    -- It is written back unchanged, as in the first stage, because the clock may step back.
+    -- It is written back unchanged, because the clock may step back.
     key.endedLedger = string.sub(value, offset)
     return ends
   end
@@ -134,6 +107,36 @@ function Ledger.encode(key)
 
   local head = Ledger.encodeHead(ledger.ends, ledger.resetAt, ledger.entries)
   return head .. ledger.entries .. (refunds or '')
+end
+
+-- The fast path for simple checks and takes (plain-key.lua, plain-takes.lua) builds no table for a key. It copies the
+-- ledger as text, and reads only what it needs with the functions below.
+
+-- Whether anything follows the head.
+function Ledger.hasBody(value, offset)
+  return #value >= offset + HEAD_BYTES
+end
+
+-- Returns only the end of a ledger, unchecked; false if no ledger has this size.
+function Ledger.readEnd(value, offset)
+  return hasValidSize(value, offset) and struct.unpack('<d', value, offset)
+end
+
+-- Returns the end, the last reset and the entries of a ledger. A missing one counts as empty.
+-- Returns nil if it has refunds or is malformed, which the fast path cannot handle.
+function Ledger.readWithoutRefunds(value, offset)
+  if not value or #value < offset then
+    return 0, 0, ''
+  end
+
+  local ends, resetAt, refundsAt = readHead(value, offset)
+  if not ends or refundsAt <= #value then
+    return nil
+  end
+  if ends <= now then
+    return ends, 0, ''
+  end
+  return ends, resetAt, string.sub(value, offset + HEAD_BYTES)
 end
 
 return Ledger

@@ -31,7 +31,7 @@ if nextKey or Call.list and Call.list[nextCommand] then
   -- The second stage begins here.
   local Commands = require('commands')
   Commands.run(nextKey, nextCommand)
-elseif Call.acceptsPackedReply() and Reply.canBePacked() then
+elseif Call.acceptsPackedReply() and Reply.isShortEnoughToPack() then
   local packed = Reply.pack()
   return packed
 end

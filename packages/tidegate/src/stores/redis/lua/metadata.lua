@@ -26,7 +26,7 @@ local HEAD_BYTES = 1 + HEAD_NUMBERS * Numbers.BYTES
 local MERGED_NUMBERS = 3
 local MERGED_BYTES = MERGED_NUMBERS * Numbers.BYTES
 
--- Keys without metadata share this table. Shared metadata must not be changed: call ownMetadata() first.
+-- Keys without metadata share this table. Shared metadata must not be changed: call unshare() first.
 Metadata.NONE = { choice = '', blockedUntil = 0, inactiveUntil = 0, isShared = true }
 
 -- Returns the metadata that the keys of a policy share if they have only its choice.
@@ -34,7 +34,8 @@ function Metadata.forChoice(choice)
   return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
 end
 
-local function ownMetadata(key)
+-- Returns the metadata of a key, to change it. If it was shared, the key first gets a copy of its own.
+local function unshare(key)
   if key.metadata.isShared then
     key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' }
   end
@@ -42,7 +43,7 @@ local function ownMetadata(key)
 end
 
 -- Reads the piece that begins with the marker. Returns the offset after it; nil if it is malformed.
-local function readMarkedPiece(key)
+local function readBlockAndInactive(key)
   local value = key.value
   local head = #value > HEAD_BYTES and Numbers.read(value, #MARKER + 1, HEAD_NUMBERS)
   if not head then
@@ -53,7 +54,7 @@ local function readMarkedPiece(key)
     return nil
   end
 
-  local metadata = ownMetadata(key)
+  local metadata = unshare(key)
   if blockedUntil > now then
     -- After a step back of the clock, a block lasts no longer than its whole length.
     metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs
@@ -70,7 +71,7 @@ end
 function Metadata.read(key)
   local offset = 1
   if string.sub(key.value, 1, #MARKER) == MARKER then
-    offset = readMarkedPiece(key)
+    offset = readBlockAndInactive(key)
     if not offset then
       return nil
     end
@@ -80,13 +81,13 @@ function Metadata.read(key)
   if not choice then
     return offset
   end
-  ownMetadata(key).choice = choice
+  unshare(key).choice = choice
   return rulesAt
 end
 
 -- Returns the inactive counts of a key, to change them, and its merged count.
 function Metadata.loadInactive(key)
-  local metadata = ownMetadata(key)
+  local metadata = unshare(key)
   if not metadata.inactive then
     local text = metadata.inactiveText
     local merged = #text > MERGED_BYTES and Numbers.read(text, 1, MERGED_NUMBERS) or { 0, 0, 0 }
@@ -129,14 +130,14 @@ end
 
 -- Blocks a key, unless its present block lasts longer.
 function Metadata.block(key, blockUs)
-  local metadata = ownMetadata(key)
+  local metadata = unshare(key)
   if now + blockUs > metadata.blockedUntil then
     metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs
   end
 end
 
 function Metadata.unblock(key)
-  local metadata = ownMetadata(key)
+  local metadata = unshare(key)
   metadata.blockedUntil, metadata.blockUs = 0, 0
 end
 

@@ -27,13 +27,15 @@ local LATE_US = 250000
 local MIN_YIELD_US = 5000
 local MAX_YIELD_US = 100000
 
+local FIRST_PLACE = 4
+
 -- Decodes the waiter of a take: [id of its limiter, time waited, head start, position, keepUs, position, keepUs ...].
 -- Each part has one such pair: the position in KEYS of its key's oldest waiter, or false if the part takes no turns,
--- and for how long the waiter keeps its place there after a denial.
+-- and for how long the waiter keeps its place there after a denial. That is 0 without a position.
 function OldestWaiters.decodeWaiter(items)
-  local limiterId, waitedUs, headStartUs = unpack(items, 1, 3)
+  local limiterId, waitedUs, headStartUs = unpack(items, 1, FIRST_PLACE - 1)
   local places = {}
-  for index = 4, #items, 2 do
+  for index = FIRST_PLACE, #items, 2 do
     places[#places + 1] = { position = items[index], keepUs = items[index + 1] }
   end
   return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }

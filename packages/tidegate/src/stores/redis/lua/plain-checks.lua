@@ -36,7 +36,7 @@ end
 
 -- Makes the first number of an answer odd. It is even so far, because it was doubled.
 local function markAsTaken(answerAt)
-  Reply.items[answerAt] = Reply.items[answerAt] + 1
+  Reply.addOneAt(answerAt)
 end
 
 local function applyResult(key, result)

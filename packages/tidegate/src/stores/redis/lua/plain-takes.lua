@@ -21,7 +21,7 @@ local PlainTakes = {}
 
 local list, values = Call.list, Call.values
 
-local LETTER = 'T'
+local PLAIN_TAKE = 'T'
 
 -- Offsets in the arguments of a reservation. take.lua describes them all.
 local RECORD_POSITION, RECORD_TTL_US, RECORD_REQUEST, RECORD_HASH = 3, 4, 5, 6
@@ -164,7 +164,7 @@ end
 
 -- Whether the list of commands begins with a take for this stage.
 function PlainTakes.areFirst()
-  return list and list[Call.FIRST_COMMAND] == LETTER
+  return list and list[Call.FIRST_COMMAND] == PLAIN_TAKE
 end
 
 -- Runs the takes at the head of the list. Returns the index of the first command that has not run.
@@ -172,7 +172,7 @@ end
 function PlainTakes.run(policyAtByKey)
   local commandAt = Call.FIRST_COMMAND
 
-  while policyAtByKey and list[commandAt] == LETTER do
+  while policyAtByKey and list[commandAt] == PLAIN_TAKE do
     local take = readTake(commandAt)
     local isRetry = isReservation(take) and values[take.recordPosition]
     if isRetry then

@@ -28,11 +28,11 @@ Reply.RECORDED_DONE = 7
 
 local WAIT_FOREVER = -1
 
--- A table that grows is copied. The nils make room for the answer to one check.
+-- The reply is the first `length` of these items. A table that grows is copied, so the nils make room for one answer.
 Reply.items = { Call.now, nil, nil, nil, nil }
-
 Reply.length = 1
 
+-- Whether the reply must end with "!?".
 Reply.hasSkippedCount = false
 
 function Reply.push(item)
@@ -40,7 +40,19 @@ function Reply.push(item)
   Reply.items[Reply.length] = item
 end
 
--- Takes back the items after the first `length`. They stay in the table until the next answer overwrites them.
+function Reply.addOneAt(index)
+  Reply.items[index] = Reply.items[index] + 1
+end
+
+-- Takes back the items after the first `length`.
+function Reply.truncate(length)
+  for index = length + 1, Reply.length do
+    Reply.items[index] = nil
+  end
+  Reply.length = length
+end
+
+-- A faster truncate(), for an answer that will be written again. The old items stay until that overwrites them.
 function Reply.rewindTo(length)
   Reply.length = length
 end
@@ -50,12 +62,12 @@ function Reply.pushWait(waitUs)
   Reply.push(waitUs == Numbers.NEVER and WAIT_FOREVER or waitUs)
 end
 
-function Reply.canBePacked()
+function Reply.isShortEnoughToPack()
   return Reply.length < Numbers.MAX_UNPACKED
 end
 
--- Returns a reply of numbers only as one string of little-endian doubles. Redis sends it in one piece, and ioredis
--- decodes one value: that gives 5 to 8 % more lone checks a second.
+-- Returns the reply as one string of little-endian doubles. Only the first stage of the script (main.lua) uses this,
+-- because it pushes no strings. The client then decodes one value, which gives 5 to 8 % more lone checks a second.
 function Reply.pack()
   return struct.pack(string.rep('<d', Reply.length), unpack(Reply.items, 1, Reply.length))
 end

@@ -36,22 +36,22 @@ local function clearLimit(limit, state, clearsPrevious)
 end
 
 -- Gives a cleared key the previous totals of `oldKey`, and the choice of plan under which usage reads them.
-local function keepPrevious(oldKey, key)
+local function carryTotalsOver(oldKey, key)
   -- Limits that the key had earlier may have totals too.
   local inactive = Metadata.loadInactive(key)
   local oldInactive = Metadata.loadInactive(oldKey)
   for _, count in ipairs(oldInactive) do
-    local ends = count.limit.keepsPrevious and clearLimit(count.limit, count.state)
-    if ends then
+    local totalUntil = count.limit.keepsPrevious and clearLimit(count.limit, count.state)
+    if totalUntil then
       inactive[#inactive + 1] = count
-      key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, ends)
+      key.metadata.inactiveUntil = math.max(key.metadata.inactiveUntil, totalUntil)
     end
   end
 
   local hasTotal = #inactive > 0
   for index, limit in ipairs(oldKey.limits) do
-    local ends = clearLimit(limit, oldKey.states[index])
-    hasTotal = hasTotal or ends ~= nil
+    local totalUntil = clearLimit(limit, oldKey.states[index])
+    hasTotal = hasTotal or totalUntil ~= nil
   end
 
   if hasTotal then
@@ -80,7 +80,7 @@ local function resetAllLimits(position, clearsPrevious)
   local key = Keys.clear(position)
   key.ledger = ledger
   if not clearsPrevious then
-    keepPrevious(oldKey, key)
+    carryTotalsOver(oldKey, key)
   end
 
   -- Delete it even if it is missing. A full Redis accepts a DEL, and after it the write of the new value.

@@ -3,12 +3,12 @@
 --
 -- The rules have one text for each limit, with ";" between them. A limit gets these fields from its text:
 --
---   text                      isOwnRule   countId                   id        rule
---   "burst=tb,100000,1,50"    false       "burst=tb,100000,1,50"    "burst"   "tb,100000,1,50"
---   "~fw,60000000"            true        "fw,60000000"             "/1m"     "fw,60000000"
+--   text                      needsSameId   countId                   id        rule
+--   "burst=tb,100000,1,50"    false         "burst=tb,100000,1,50"    "burst"   "tb,100000,1,50"
+--   "~fw,60000000"            true          "fw,60000000"             "/1m"     "fw,60000000"
 --
 -- The rule is the algorithm with its window or rate: under equal rules, a state means the same. The id is the name of
--- the limit, or else a slash and its period. A limit with `isOwnRule` keeps a count only under the same id.
+-- the limit, or else a slash and its period. A limit that `needsSameId` never continues a count of another id.
 
 local Algorithms = require('algorithms')
 local CalendarWindow = require('calendar-window/arithmetic')
@@ -41,10 +41,11 @@ local function impliedId(limit)
   return '/' .. (limit.windowUs and formatDuration(limit.windowUs) or limit.rule)
 end
 
-local function nameLimit(limit, text)
+-- Sets the fields in the table above.
+local function setIdentity(limit, text)
   limit.text = text
-  limit.isOwnRule = string.sub(text, 1, 1) == '~'
-  limit.countId = limit.isOwnRule and string.sub(text, 2) or text
+  limit.needsSameId = string.sub(text, 1, 1) == '~'
+  limit.countId = limit.needsSameId and string.sub(text, 2) or text
   limit.rule = string.match(limit.countId, '[^=]*$')
   limit.id = string.match(limit.countId, '^(.*)=') or impliedId(limit)
 end
@@ -76,7 +77,7 @@ local function createKnownLimit(rule)
 end
 
 -- The rules of later versions begin with the width of their state, as in "3xy,...", so that we can skip that state.
--- Such a limit has no `kind`.
+-- Such a limit has no `kind`, and the reply tells the client that a count was skipped.
 local function createUnknownLimit(rule)
   local width = string.match(rule, '^(%d%d?)%l')
   if not width then
@@ -92,7 +93,7 @@ function Rules.parseLimit(text)
   local rule = string.match(text, '[^=~]*$')
   local limit = createKnownLimit(rule) or createUnknownLimit(rule)
   if limit then
-    nameLimit(limit, text)
+    setIdentity(limit, text)
   end
   return limit
 end
@@ -105,7 +106,7 @@ function Rules.nameLimits(policy)
 
   local nextText = string.gmatch(policy.rules, '[^;]+')
   for _, limit in ipairs(policy.limits) do
-    nameLimit(limit, nextText())
+    setIdentity(limit, nextText())
   end
 end
 

@@ -7,11 +7,14 @@
 --   /month        /year                yes: it is the only one of its unit
 --   free          pro                  no: a new name starts a new count
 --   /month, /1d   /1d                  no: the daily limit was there before
+--
+-- Even the same limit keeps its count only within its family: the count of a month means nothing for a year.
 
 local CalendarWindow = require('calendar-window/arithmetic')
 
 local SameLimit = {}
 
+-- Returns a value that is equal for all limits of a family. It is only compared.
 local function familyOf(limit)
   if limit.kind == 'bucket' then
     return 'bucket'
@@ -59,13 +62,18 @@ local function countUses(oldCounts, limits)
   return { byId = byId, byUnit = byUnit }
 end
 
+-- An id occurs at most once on each side of the change, so a second use is on the other side.
+local function isIdOnBothSides(limit, uses)
+  return uses.byId[limit.id] > 1
+end
+
 local function isSameLimit(old, new, uses)
   if old.id == new.id then
     return true
   end
 
-  local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
-  if hasOtherMatch or unitOf(old) ~= unitOf(new) or old.isOwnRule or new.isOwnRule then
+  local hasOtherMatch = isIdOnBothSides(old, uses) or isIdOnBothSides(new, uses)
+  if hasOtherMatch or unitOf(old) ~= unitOf(new) or old.needsSameId or new.needsSameId then
     return false
   end
   if hasName(old) and hasName(new) then
@@ -73,7 +81,7 @@ local function isSameLimit(old, new, uses)
   end
 
   local onlyNameDiffers = (hasName(old) or hasName(new)) and SameLimit.hasSamePace(old, new)
-  local areAloneInUnit = uses.byUnit[unitOf(new)] == 2
+  local areAloneInUnit = uses.byUnit[unitOf(new)] == 2 -- `old` and `new` themselves
   return onlyNameDiffers or areAloneInUnit
 end
 

@@ -17,13 +17,6 @@ local function chargePart(part)
   KeyState.charge(key, part.cost)
 end
 
-local function truncateReply(length)
-  for index = length + 1, Reply.length do
-    Reply.items[index] = nil
-  end
-  Reply.length = length
-end
-
 function TakeOrCharge.run(parts)
   local replyLength = Reply.length
   local isAllowed, delays = Take.run(parts)
@@ -42,7 +35,7 @@ function TakeOrCharge.run(parts)
 
   -- The waits of a denial must include the new debt, so its answer is written again.
   if not isAllowed then
-    truncateReply(replyLength)
+    Reply.truncate(replyLength)
     Reply.push(Reply.DENIED)
     Answers.pushPeeks(parts)
   end

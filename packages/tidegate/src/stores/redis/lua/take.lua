@@ -19,6 +19,8 @@ local Take = {}
 -- The longest life of the record of a denial. Twin of the constant in decisions/decision.ts.
 local MAX_DENIAL_US = 10000000
 
+local MILLISECOND_US = 1000
+
 -- Names the arguments of the command. A take without options has none.
 --   permit          the id under which concurrency limits grant their units, or ''
 --   isNewPermit     whether that id is new, so that no key can hold it yet
@@ -78,8 +80,8 @@ end
 
 -- A denial is recorded only until a retry may succeed. If held units are in the way, that may be soon.
 local function recordDenial(record, recordedParts, waitUs, hasHeldUnits)
-  local wholeMsInUs = 1000 * math.ceil(waitUs / 1000)
-  local ttlUs = math.min(record.ttlUs, wholeMsInUs, hasHeldUnits and Holds.RETRY_US or MAX_DENIAL_US)
+  local roundedWaitUs = MILLISECOND_US * math.ceil(waitUs / MILLISECOND_US)
+  local ttlUs = math.min(record.ttlUs, roundedWaitUs, hasHeldUnits and Holds.RETRY_US or MAX_DENIAL_US)
   local shortened = Records.fromArguments(record.position, ttlUs, record.request, record.hash)
   Records.write(shortened, Records.DENIED, recordedParts)
 end
