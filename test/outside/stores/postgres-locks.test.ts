@@ -22,6 +22,8 @@ const open = opener(server.url);
 const lockRow = (key: string) =>
   `UPDATE tidegate.counts SET expires = expires WHERE name = 'k:api:${key}'`;
 const allowing = { ...api, timeout: "1s", onStoreFailure: "allow" } as const;
+/** Under a long limit, `hybrid` may allow five units without asking. A larger cost always goes to the store. */
+const BEYOND_CREDIT = 6;
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: a stuck key fails open and is not charged, and the store decides others`, async (context) => {
@@ -35,14 +37,14 @@ for (const coordination of ["central", "hybrid"] as const) {
     const flood: Promise<string>[] = [];
     // More ticks than open a circuit, and more calls than fit into a batch.
     for (let tick = 0; tick < 8; tick += 1) {
-      flood.push(...Array.from({ length: 150 }, () => take(limiter, key)));
+      flood.push(...Array.from({ length: 150 }, () => take(limiter, key, BEYOND_CREDIT)));
       assert.match(await take(limiter, `other-${tick}`), /^(store|credit)$/);
     }
     // Beyond its limit, the backlog of the key is denied.
     const sources = (await Promise.all(flood)).filter((source) => source !== "overload");
     assert.deepEqual(new Set(sources), new Set(["fail-open"]));
     assert.ok(sources.length >= Math.min(LIMIT, flood.length));
-    assert.equal(await take(limiter, key), "fail-open");
+    assert.equal(await take(limiter, key, BEYOND_CREDIT), "fail-open");
     await release();
     assert.equal(await used(first, key), 1);
     await limiter.close();
