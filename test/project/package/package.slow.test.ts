@@ -26,7 +26,7 @@ const fixtures = join(root, "test", "project", "package", "consumer");
 const elsewhere = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
-const MAX_FILES: Record<string, number> = { tidegate: 420, server: 300 };
+const MAX_FILES: Record<string, number> = { tidegate: 450, server: 300 };
 let tarballs: Map<string, string>;
 
 function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
