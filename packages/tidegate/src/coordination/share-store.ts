@@ -23,7 +23,7 @@ export interface ShareOptions
     Partial<Pick<SharedStore, "defaults" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
-  /** Returns the remote store for a new limiter, if the first one may have been replaced by then. */
+  /** Returns the remote store for a new limiter. Pass it if `remote` may have been closed and replaced by then. */
   readonly current?: () => RemoteStore;
 }
 
@@ -31,7 +31,7 @@ export interface ShareOptions
 const NO_HOOKS = {};
 
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
-  const { defaults = {}, link, messages, current = () => remote } = options;
+  const { defaults = {}, link, messages, current: currentRemote = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
 
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
@@ -46,7 +46,7 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
     return (coordination) => {
       if (coordination === "hybrid" && remote.isServerless) rejectHybrid();
 
-      guarded ??= new GuardedStore({ ...context, store: current(), cacheDenials });
+      guarded ??= new GuardedStore({ ...context, store: currentRemote(), cacheDenials });
       if (coordination === "central") return guarded;
 
       const { maxBytes = defaultMaxBytes() } = context;

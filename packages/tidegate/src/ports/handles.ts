@@ -23,14 +23,25 @@ export interface Gossip {
   readonly "~gossip": unknown;
 }
 
-/** The content of a `Store` handle. */
+/** The protocol inside a `Store` handle. */
 export type AnyStore = LocalStore | SharedStore;
+
+/** The private content of a handle. Only `version` is certain to exist in that of another copy of the library. */
+interface HandleContent {
+  readonly version: typeof PROTOCOL_VERSION;
+  readonly protocol: AnyStore | GossipProtocol;
+}
+
+interface StoreContent extends HandleContent {
+  /** A function, so that a log of the handle shows no password. */
+  identity(): string;
+}
 
 /** @param options those of the function that made the store, for identityOf(). */
 export function wrapStore(protocol: AnyStore, options: object = {}): Store {
-  // The identity is a function, so that a log of the handle shows no password.
   const identity = () => describeOptions(options);
-  return { "~store": { version: PROTOCOL_VERSION, protocol, identity } };
+  const content: StoreContent = { version: PROTOCOL_VERSION, protocol, identity };
+  return { "~store": content };
 }
 
 /** Returns options as JSON, sorted by name. An object or a function among them appears only by its type. */
@@ -45,7 +56,7 @@ function describeOptions(options: object): string {
 
 /** Returns the same string for stores with the same options. It does not look into objects, such as a client. */
 export function identityOf(store: Store): string {
-  return Object(store["~store"]).identity();
+  return (store["~store"] as StoreContent).identity();
 }
 
 /** @throws TidegateError INVALID_OPTION if the value is no store, or one of another version. */
@@ -64,7 +75,8 @@ export function unwrapGossip(gossip: Gossip): GossipProtocol {
 }
 
 function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
-  const { version, protocol } = Object(handle)[`~${option}`] ?? {};
+  // The application may have passed anything, even null.
+  const { version, protocol }: Partial<HandleContent> = Object(handle)[`~${option}`] ?? {};
   if (version === PROTOCOL_VERSION) return protocol;
 
   if (version === undefined) throw optionError(option, expected, handle);

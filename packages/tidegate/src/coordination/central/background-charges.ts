@@ -4,6 +4,8 @@
 // - A *report* charges a request that the fallback has allowed, because the store is too distant to answer in time.
 //   If the store denies it, that denial goes into the denial cache, and limits the key's next requests.
 // - A *recheck* charges nothing. It asks whether such a cached denial still holds.
+//
+// Each is about one *part*: a cost for one policy and key. LIGHT and HEAVY tell the queue how much work a call is.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";

@@ -14,7 +14,7 @@ import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
 import { RecentChanges } from "./recent-changes.ts";
 
 const MAX_DENIALS = 20_000;
-/** After this time, the store is asked again, since another node may have reset the key or refunded units. */
+/** A denial is fresh for this long. After that, the store is asked again, since another node may have reset the key. */
 const FRESH_US = 900_000;
 
 /**
@@ -41,14 +41,14 @@ type Generation = Map<string, Map<string, CachedDenial>>;
 /** Keeps two generations. When the young one is full, the old one is dropped as a whole. */
 export class DenialCache {
   readonly #generationSize: number;
-  readonly #changes: RecentChanges;
+  readonly #recentChanges: RecentChanges;
   #young: Generation = new Map();
   #old: Generation = new Map();
   #youngSize = 0;
 
   constructor(maxDenials = MAX_DENIALS) {
     this.#generationSize = Math.ceil(maxDenials / 2);
-    this.#changes = new RecentChanges(this.#generationSize);
+    this.#recentChanges = new RecentChanges(this.#generationSize);
   }
 
   static createDisabled(): DenialCache {
@@ -77,14 +77,14 @@ export class DenialCache {
     if (!coversCost(denial, cost, maxAge) || !isInForce(denial, now, maxAge)) return undefined;
 
     // Under 100 an hour and 5 a second, a cost of 6 is never possible. A denial by the hourly limit cannot show that.
-    const needsOtherLimit = !rulesOutForGood(denial.decision, cost) && isNever(policy, cost);
-    return needsOtherLimit ? undefined : repeatDenial(denial, cost, now);
+    const hidesImpossibleCost = !showsImpossible(denial.decision, cost) && isNever(policy, cost);
+    return hidesImpossibleCost ? undefined : repeatDenial(denial, cost, now);
   }
 
-  /** Caches a decision if it is a denial. */
+  /** Caches a decision if it is a denial, and if the key has not changed since the store was asked. */
   add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
     if (decision.allowed || !isCacheable(policy) || this.#generationSize === 0) return;
-    if (this.#changes.hasChangedSince(policy, key, askedAt)) return;
+    if (this.#recentChanges.hasChangedSince(policy, key, askedAt)) return;
 
     // A key that was cut out of a longer string would keep all of that string in memory.
     const keyCopy = ownCopy(key);
@@ -114,7 +114,7 @@ export class DenialCache {
     if (wasYoung) this.#youngSize -= 1;
     this.#old.get(policy.name)?.delete(key);
 
-    this.#changes.record(policy, key, now);
+    this.#recentChanges.record(policy, key, now);
   }
 
   clear(): void {
@@ -145,6 +145,7 @@ function isCacheable(policy: Policy): boolean {
   return !policy.hasPermits;
 }
 
+/** Whether a denial of one cost can answer a request for another. */
 function coversCost(denial: CachedDenial, cost: number, maxAge: DenialAge): boolean {
   // A smaller cost may be allowed, unless the key is blocked.
   if (cost < denial.cost) return isBlocked(denial.decision);
@@ -169,14 +170,14 @@ function expiryOf({ mayStartBlock, retryAfterMs }: StoreDecision, askedAt: numbe
 }
 
 /** Whether a denial's own numbers show that no wait can allow a cost. */
-function rulesOutForGood({ limit, retryAfterMs }: Decision, cost: number): boolean {
+function showsImpossible({ limit, retryAfterMs }: Decision, cost: number): boolean {
   return retryAfterMs === null || (limit > 0 && cost > limit);
 }
 
 function repeatDenial({ decision, askedAt }: CachedDenial, cost: number, now: number): Decision {
   const { retryAfterMs, resetAfterMs } = decision;
   const ageMs = Math.floor((now - askedAt) / 1_000);
-  const canRetry = retryAfterMs !== null && !rulesOutForGood(decision, cost);
+  const canRetry = retryAfterMs !== null && !showsImpossible(decision, cost);
   return {
     ...decision,
     retryAfterMs: canRetry ? retryAfterMs - ageMs : null,

@@ -1,5 +1,6 @@
 // Decides a check or a peek of one key under the coordination "central". A cached denial answers first. Otherwise the
-// shared store does, unless it is down: the policy's `onStoreFailure` then decides.
+// shared store does, unless it is down: the policy's `onStoreFailure` then decides. A peek is a check that charges
+// nothing, and a *part* is a cost for one policy and key.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { OVERLOADED } from "../../errors.ts";
@@ -26,7 +27,7 @@ export class GuardedChecks {
   readonly #context: GuardContext;
 
   /** Tells the server's queue how to send a check, and how to handle each way in which it can end. */
-  readonly #kind: QueuedKind<RoutedCheck, Decision> = {
+  readonly #queuedKind: QueuedKind<RoutedCheck, Decision> = {
     bytes: CHECK_BYTES,
     nameOf: ({ part }) => nameOfPart(part),
     answerFromMemory: (check) => this.#decideFromMemory(check),
@@ -49,7 +50,7 @@ export class GuardedChecks {
     if (decision !== undefined) return decision;
 
     const weight = part.policy.plain ? LIGHT : HEAVY;
-    return check.circuit.channel.send(this.#kind, check, weight, part.maxQueueMs);
+    return check.circuit.channel.send(this.#queuedKind, check, weight, part.maxQueueMs);
   }
 
   /** Returns undefined if the store must be asked. */

@@ -27,7 +27,7 @@ export class GuardedTakes {
   readonly #lateTakes: LateTakes;
 
   /** Tells the server's queue how to send a take, and how to handle each way in which it can end. */
-  readonly #kind: QueuedKind<RoutedTake, Outcome> = {
+  readonly #queuedKind: QueuedKind<RoutedTake, Outcome> = {
     nameOf: ({ take }) => nameInQueue(take),
     purposeOf: ({ take }) => (take.chargeDenied ? "charge" : "check"),
     answerFromMemory: ({ take, circuit }) => this.#decideFromMemory(take, circuit),
@@ -49,7 +49,7 @@ export class GuardedTakes {
 
     const routed = { take, circuit, mayHaveRun: false, wasDenied: false };
     const weight = HEAVY * take.parts.length;
-    return circuit.channel.send(this.#kind, routed, weight, take.parts[0]?.maxQueueMs);
+    return circuit.channel.send(this.#queuedKind, routed, weight, take.parts[0]?.maxQueueMs);
   }
 
   /** Returns undefined if the store must be asked. */
@@ -102,16 +102,16 @@ export class GuardedTakes {
     if (denials.isEmpty || mayBeRecorded(take)) return undefined;
 
     const now = clock.now();
-    const cached = take.parts.map(({ policy, key, cost }) =>
+    const denialByPart = take.parts.map(({ policy, key, cost }) =>
       denials.find(policy, key, cost, now, maxAge),
     );
 
     // A part that can never be allowed decides the answer, so the denial of another part cannot stand in for it.
-    const lacksDecisivePart = take.parts.some(
-      ({ policy, cost }, index) => cached[index] === undefined && isNever(policy, cost),
+    const hasUncachedImpossiblePart = take.parts.some(
+      ({ policy, cost }, index) => denialByPart[index] === undefined && isNever(policy, cost),
     );
-    if (lacksDecisivePart || !cached.some(Boolean)) return undefined;
-    return uncountedOutcome(cached, now);
+    if (hasUncachedImpossiblePart || !denialByPart.some(Boolean)) return undefined;
+    return uncountedOutcome(denialByPart, now);
   }
 
   // With the store
@@ -123,7 +123,9 @@ export class GuardedTakes {
     }
 
     // A recorded denial may be old, and that of a waiter may only mean that another waiter goes first.
-    if (decision.allowed || mayBeRecorded(take) || take.waiter) return;
+    const mayBeCached = !decision.allowed && !mayBeRecorded(take) && !take.waiter;
+    if (!mayBeCached) return;
+
     for (const [index, { policy, key, cost }] of take.parts.entries()) {
       denials.add(policy, key, cost, decisions[index]!, sentAt);
     }

@@ -2,7 +2,7 @@
 // Those units are a *debt* until the node sends them to the store as a *payment*. A unit uses credit until it is paid,
 // or until time forgives it. For example, with a credit of 5:
 //
-//                                    used   owed   paying   paid
+//                                  in use   owed   paying   paid
 //   spend(4)                           4      4       0       0
 //   beginPayment(), and spend(1)       5      1       4       0
 //   then, if the store allows          1      1       0       4
@@ -11,6 +11,9 @@
 //
 // Under a *long* limit, such as 1,000 a day, time would need hours to forgive a debt. So the store charges each payment
 // even beyond the limit, and only the store denies. docs/design/credit.md has the reasons and the bounds.
+//
+// The key's *standing* is the store's last answer. After a refusal, the key is *locked out*: it may spend no credit
+// until the time to retry that its caller was given. The *terms* are the numbers that all keys of a policy share.
 
 import { raise } from "../../algorithms/dispatch.ts";
 import { freshState } from "../../algorithms/state/key-state.ts";
@@ -52,9 +55,9 @@ export class CreditAccount {
   #standing = UNKNOWN;
 
   /** The size of the credit, including the part in use. */
-  #credit = 0;
+  #creditLimit = 0;
   /** The credit in use at `#updatedAt`. It includes payments that got no answer, which only time forgives. */
-  #used = 0;
+  #creditInUse = 0;
   #updatedAt = 0;
 
   /** The units for the next payment. Time leaves fractions here. */
@@ -101,7 +104,7 @@ export class CreditAccount {
 
     this.#policy = policy;
     this.#terms = terms;
-    this.#credit = this.#computeCredit(now);
+    this.#creditLimit = this.#computeCreditLimit(now);
     return true;
   }
 
@@ -115,16 +118,16 @@ export class CreditAccount {
   forgive(now: number): void {
     const warmAt = this.#nodeStartedAt + this.#terms.warmUpUs;
     const elapsedUs = Math.max(now - Math.max(this.#updatedAt, warmAt), 0);
-    this.#used = Math.max(this.#used - elapsedUs * this.#terms.forgivenPerUs, 0);
+    this.#creditInUse = Math.max(this.#creditInUse - elapsedUs * this.#terms.forgivenPerUs, 0);
     this.#updatedAt = now;
 
     // A key that is being denied pays in full, so that a flood stays near the limit itself.
-    if (!isLockedOut(this.#standing, now)) this.#owed = Math.min(this.#owed, this.#used);
+    if (!isLockedOut(this.#standing, now)) this.#owed = Math.min(this.#owed, this.#creditInUse);
   }
 
   /** Whether the account had no credit in use, no payment in flight and no lockout at its last update. */
   get isSettled(): boolean {
-    return this.#used + this.#paying === 0 && !isLockedOut(this.#standing, this.#updatedAt);
+    return this.#creditInUse + this.#paying === 0 && !isLockedOut(this.#standing, this.#updatedAt);
   }
 
   /** The credit that any key gets without an answer of the store. It grows with the node's uptime. */
@@ -132,7 +135,7 @@ export class CreditAccount {
     return computeBaseCredit(this.#policy, this.#terms, this.#updatedAt - this.#nodeStartedAt);
   }
 
-  #computeCredit(now: number): number {
+  #computeCreditLimit(now: number): number {
     const earnedCredit = computeEarnedCredit(this.#policy, this.#terms, this.#paid);
     return this.#terms.isLong
       ? computeLongCredit(this.#baseCredit, earnedCredit, this.#standing, now)
@@ -142,21 +145,24 @@ export class CreditAccount {
   // Allowing
 
   hasRoom(cost: number, now: number): boolean {
-    return cost === 0 || (!isLockedOut(this.#standing, now) && this.#used + cost <= this.#credit);
+    return (
+      cost === 0 ||
+      (!isLockedOut(this.#standing, now) && this.#creditInUse + cost <= this.#creditLimit)
+    );
   }
 
   /** Whether a part would fit into the credit, once the debt is paid. */
   couldCover({ policy, cost }: Part): boolean {
-    return this.hasLimitsOf(policy) && cost <= this.#credit;
+    return this.hasLimitsOf(policy) && cost <= this.#creditLimit;
   }
 
   /** Adds a cost to the debt, and returns whether a payment is now due. */
   spend(cost: number): "payment due" | "not due" {
-    this.#used += cost;
+    this.#creditInUse += cost;
     this.#owed += cost;
 
     // The debt of a single request is never due, because paying it would save no call.
-    const isDue = cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#credit, cost);
+    const isDue = cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#creditLimit, cost);
     return isDue ? "payment due" : "not due";
   }
 
@@ -171,8 +177,8 @@ export class CreditAccount {
         this.#standing,
         this.#updatedAt,
       );
-      const used = Math.ceil(usedInStore + this.#owed + this.#paying);
-      raise(limit, limitState, Math.min(used, limit.limit));
+      const usedInAll = Math.ceil(usedInStore + this.#owed + this.#paying);
+      raise(limit, limitState, Math.min(usedInAll, limit.limit));
     });
     return createDecision(this.#policy, this.key, state, { cost, waitUs: 0, source: "credit" });
   }
@@ -185,7 +191,7 @@ export class CreditAccount {
    */
   findDenial(cost: number, now: number, isStoreDown: boolean): Decision | undefined {
     const standing = this.#standing;
-    if (!hasRefusal(standing) || cost === 0 || cost > this.#credit) return undefined;
+    if (!hasRefusal(standing) || cost === 0 || cost > this.#creditLimit) return undefined;
     if (!isLockedOut(standing, now) && !this.#awaitsPayment(standing, cost, now)) return undefined;
 
     const isStale = now >= standing.answer.at + this.#terms.freshUs;
@@ -204,8 +210,8 @@ export class CreditAccount {
   }
 
   /**
-   * A contested key without credit waits for its payment. Otherwise, a distant node would send all requests of a round
-   * trip to the store, and they would take the units that the payments of other nodes need.
+   * If nodes compete for a key, and it has no credit left, it is denied until its payment has an answer. Otherwise, a
+   * distant node would send all requests of a round trip to the store, and take the units that other nodes owe.
    */
   #awaitsPayment({ contestedUntil, answer }: WithRefusal, cost: number, now: number): boolean {
     if (this.#paying === 0) return false;
@@ -214,7 +220,7 @@ export class CreditAccount {
 
   /** Returns when time will have freed the credit for a cost. */
   #creditFreeAt(cost: number): number {
-    const missingUnits = this.#used + cost - this.#credit;
+    const missingUnits = this.#creditInUse + cost - this.#creditLimit;
     return this.#updatedAt + missingUnits / this.#terms.forgivenPerUs;
   }
 
@@ -225,10 +231,12 @@ export class CreditAccount {
     return this.#terms.isLong && this.#owed > this.#baseCredit;
   }
 
+  /** Whether the store has refused the last payment. */
   get isRefused(): boolean {
     return this.#standing.kind === "refused";
   }
 
+  /** Whether a refused payment must still wait before it is tried again. */
   isBackingOff(now: number): boolean {
     const standing = this.#standing;
     return standing.kind === "refused" && now < standing.payAt && isLockedOut(standing, now);
@@ -249,6 +257,7 @@ export class CreditAccount {
     this.#paying -= units;
   }
 
+  /** Ends a payment with the decision of the store. */
   endPayment(units: number, decision: Decision, now: number): void {
     this.#paying -= units;
 
@@ -273,8 +282,8 @@ export class CreditAccount {
 
   /** Time may have forgiven some of the paid units meanwhile. The payment must not free later units in their place. */
   #freeCredit(paidUnits: number): void {
-    const laterUnits = Math.min(this.#owed + this.#paying, this.#used);
-    this.#used = Math.max(this.#used - paidUnits, laterUnits);
+    const laterUnits = Math.min(this.#owed + this.#paying, this.#creditInUse);
+    this.#creditInUse = Math.max(this.#creditInUse - paidUnits, laterUnits);
   }
 
   // The store's other answers
@@ -283,7 +292,7 @@ export class CreditAccount {
   recordDecision(policy: Policy, decision: Decision, earningUnits: number, now: number): void {
     if (decision.source !== "store" || !this.hasLimitsOf(policy) || this.isRefused) return;
 
-    // Only long limits keep a denial. Without it, the key would get the base credit right afterwards.
+    // A denial is kept only under long limits, where the key would otherwise get its base credit right afterwards.
     const isAllowed = !exceedsLimit(decision);
     if (!isAllowed && !this.#terms.isLong) return;
 

@@ -2,7 +2,7 @@
 // the units that this node has allowed on credit, and must still pay to the shared store.
 //
 // No account with a debt is ever evicted, because that would forgive the debt. If memory is full, new keys get no
-// account, and the store decides their requests.
+// account, and the store decides their requests. A *part* is the cost of a request for one policy and key.
 
 import { LargeMap } from "../../platform/large-map.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
@@ -56,7 +56,8 @@ export class CreditAccounts {
   /** Finds or adds an account. Returns undefined if memory is full. */
   open(part: Part): CreditAccount | undefined {
     const known = this.find(part);
-    if (known !== undefined || this.#isFull) return known;
+    if (known !== undefined) return known;
+    if (this.#isFull) return undefined;
 
     // The caller's key may be a slice that keeps a long string alive. So copy the name, and take the key from the copy.
     const name = ownCopy(nameOfPart(part));
@@ -86,8 +87,8 @@ export class CreditAccounts {
 
   /** Allows a cost on credit, and plans its payment. */
   spend(account: CreditAccount, cost: number): void {
-    const debt = account.spend(cost);
-    if (debt === "payment due") this.#payments.payLater(account);
+    const isDue = account.spend(cost) === "payment due";
+    if (isDue) this.#payments.payLater(account);
     if (account.needsFlush) this.#payments.flushLater(account);
 
     this.#lostSavings.countCredit(account.policy);
@@ -100,17 +101,18 @@ export class CreditAccounts {
   }
 
   /**
-   * Sends the debt of a key, so that it reaches the store before the call for this part.
+   * Sends the debt of a key, so that it reaches the store before the call for this part. A debt that the store has
+   * refused before is only sent if that can help the part.
    * @param wantsCredit whether the part could use the credit that the payment frees.
    * @returns a promise if the payment is worth waiting for. It resolves within the policy's timeout.
    */
-  payNow(part: Part, { wantsCredit = false } = {}): Promise<unknown> | undefined {
+  payAheadOf(part: Part, { wantsCredit = false } = {}): Promise<unknown> | undefined {
     const account = this.find(part);
     if (account === undefined) return undefined;
 
     // A refused debt would take the units that this part has waited for. Send it only if the part then gets credit.
-    const helpsPart = wantsCredit && account.couldCover(part);
-    if (account.isRefused && !helpsPart) return undefined;
+    const canHelpPart = wantsCredit && account.couldCover(part);
+    if (account.isRefused && !canHelpPart) return undefined;
 
     return this.#payments.payBefore(part, account);
   }

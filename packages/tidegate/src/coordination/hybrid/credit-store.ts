@@ -35,40 +35,44 @@ import { StoreDecisions } from "./store-decisions.ts";
  * Some limits get no credit at all. The store decides their requests, as under "central".
  */
 export class CreditStore implements PolicyStore {
-  readonly #store: GuardedStore;
+  /** The shared store as "central" uses it. It knows nothing about credit. */
+  readonly #central: GuardedStore;
   readonly #accounts: CreditAccounts;
   readonly #lostSavings: LostSavings;
-  readonly #local: LocalDecisions;
-  readonly #remote: StoreDecisions;
+  /** Decides from the accounts alone, if it can. */
+  readonly #localDecisions: LocalDecisions;
+  /** Pays a key's debt, asks the shared store, and updates the key's account. */
+  readonly #storeDecisions: StoreDecisions;
 
   constructor(options: CreditOptions) {
-    this.#store = options.store;
+    this.#central = options.store;
     this.#lostSavings = new LostSavings(options);
     this.#accounts = new CreditAccounts(options, this.#lostSavings);
 
     const { store, clock } = options;
     const context = { store, clock, accounts: this.#accounts, lostSavings: this.#lostSavings };
-    this.#local = new LocalDecisions(context);
-    this.#remote = new StoreDecisions(context, this.#local);
+    this.#localDecisions = new LocalDecisions(context);
+    this.#storeDecisions = new StoreDecisions(context, this.#localDecisions);
   }
 
   check(part: Part): Awaitable<Decision> {
-    if (part.cost === 0) return this.#store.check(part);
-    if (!this.#local.hasCreditOrWarn(part.policy)) return this.#remote.checkWithoutCredit(part);
+    if (part.cost === 0) return this.#central.check(part);
+    if (!this.#localDecisions.hasCreditOrWarn(part.policy))
+      return this.#storeDecisions.checkWithoutCredit(part);
 
-    return this.#local.check(part) ?? this.#remote.check(part);
+    return this.#localDecisions.check(part) ?? this.#storeDecisions.check(part);
   }
 
   peek(part: Part): Awaitable<Decision> {
-    return this.#local.peekDenial(part) ?? this.#store.peek(part);
+    return this.#localDecisions.peekDenial(part) ?? this.#central.peek(part);
   }
 
   checkNow(part: Part): Decision | undefined {
-    return this.#local.check(part);
+    return this.#localDecisions.check(part);
   }
 
   takeNow(parts: readonly Part[]): Outcome | undefined {
-    return this.#local.take(parts);
+    return this.#localDecisions.take(parts);
   }
 
   run(command: Command): Outcome | Promise<Outcome> {
@@ -76,7 +80,7 @@ export class CreditStore implements PolicyStore {
       case "take":
         return this.#take(command);
       case "usage":
-        return this.#store.run(command);
+        return this.#central.run(command);
       default:
         return this.#change(command);
     }
@@ -84,13 +88,14 @@ export class CreditStore implements PolicyStore {
 
   /** Charges several keys or none. A plain take needs only a decision, and leaves nothing else in the store. */
   #take(take: TakeCommand): Outcome | Promise<Outcome> {
-    if (isPlainTake(take)) return this.#local.take(take.parts) ?? this.#remote.takePlain(take);
+    if (isPlainTake(take))
+      return this.#localDecisions.take(take.parts) ?? this.#storeDecisions.takePlain(take);
 
     for (const { policy } of take.parts) {
       if (take.record) this.#lostSavings.reportRecord(policy);
       else if (take.chargeDenied) this.#lostSavings.reportChargeDenied(policy);
     }
-    return this.#remote.take(take);
+    return this.#storeDecisions.take(take);
   }
 
   /** Runs a command that changes keys without deciding a request, such as a refund or a reset. */
@@ -100,43 +105,43 @@ export class CreditStore implements PolicyStore {
 
     // The store can only refund units that it has counted, so the debts go first.
     const parts = partsOf(command);
-    for (const part of parts) this.#accounts.payNow(part);
+    for (const part of parts) this.#accounts.payAheadOf(part);
 
     try {
-      return await this.#store.run(command);
+      return await this.#central.run(command);
     } finally {
       // The change may have ended a denial that an account remembers. While the store is down, its last answer stands.
       for (const part of parts) {
-        if (!this.#store.route(part).isOpen) this.#accounts.find(part)?.forgetAnswer();
+        if (!this.#central.route(part).isOpen) this.#accounts.find(part)?.forgetAnswer();
       }
     }
   }
 
   use(policy: Policy): void {
-    this.#store.use(policy);
+    this.#central.use(policy);
     // Warn at the start, rather than with the first request.
-    this.#local.hasCreditOrWarn(policy);
+    this.#localDecisions.hasCreditOrWarn(policy);
   }
 
   forget(name: string): void {
-    this.#store.forget(name);
+    this.#central.forget(name);
     this.#lostSavings.forget(name);
   }
 
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
-    return this.#store.split(parts);
+    return this.#central.split(parts);
   }
 
   ping(): void | Promise<void> {
-    return this.#store.ping();
+    return this.#central.ping();
   }
 
   attach(telemetry: InternalTelemetry | undefined): void {
-    this.#store.attach(telemetry);
+    this.#central.attach(telemetry);
   }
 
   async detach(telemetry: InternalTelemetry | undefined): Promise<void> {
     await this.#accounts.close();
-    await this.#store.detach(telemetry);
+    await this.#central.detach(telemetry);
   }
 }

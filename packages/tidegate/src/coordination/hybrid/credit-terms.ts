@@ -12,9 +12,9 @@ import {
 /** This credit is enough to keep quiet keys away from the store. */
 export const USEFUL_CREDIT = 5;
 /** Limits are long if they need more than this to refill. */
-const LONG_US = 60_000_000;
+const LONG_REFILL_US = 60_000_000;
 
-/** The terms with these names have these values, unless a short window or a large cluster changes them. */
+// The usual `intervalMs`, `backoffUs` and `freshUs`. A short window or a large cluster changes them.
 const INTERVAL_MS = 100;
 const BACKOFF_US = 900_000;
 const FRESH_US = 2_000_000;
@@ -28,12 +28,13 @@ export interface CreditTerms {
   readonly nodes: number;
   /** The units that a key may owe on each node. */
   readonly maxCredit: number;
+  /** The units of a debt that time forgives in each microsecond. */
   readonly forgivenPerUs: number;
   /** Whether time would need so long to forgive a debt that the store must count it, as under a daily limit. */
   readonly isLong: boolean;
   /**
    * Under long limits, the uptime in which a node earns its base credit; otherwise 0. Time forgives nothing meanwhile.
-   * If it did both, each job in a row could leave twice its share of the overshoot unpaid.
+   * Otherwise the same uptime would count twice, and short jobs could each leave twice their share unpaid.
    */
   readonly warmUpUs: number;
   /** A due payment is sent within this time. */
@@ -42,7 +43,7 @@ export interface CreditTerms {
   readonly backoffUs: number;
   /** The backoff after a further refusal, which shows that other nodes take the units too. */
   readonly longBackoffUs: number;
-  /** An older refusal needs the store's confirmation, because another node may have reset the key. */
+  /** A node repeats a refusal for this long. It then asks the store, since another node may have reset the key. */
   readonly freshUs: number;
 }
 
@@ -63,7 +64,7 @@ function createTerms(policy: Policy, nodes: number): CreditTerms {
   const forgivenPerUs = computeCreditRate(policy, nodes);
 
   const refillUs = Math.round(policy.maxCost / slowestRateOf(policy));
-  const isLong = refillUs > LONG_US;
+  const isLong = refillUs > LONG_REFILL_US;
   const hasWarmUp = isLong && maxCredit > 0;
 
   const shortestWindowUs = Math.min(...policy.limits.map(({ windowUs }) => windowUs));

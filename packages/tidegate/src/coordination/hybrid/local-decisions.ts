@@ -40,7 +40,8 @@ export class LocalDecisions {
     if (part.cost === 0) return undefined;
 
     if (!this.hasCreditOrWarn(part.policy)) {
-      // An open circuit may mean that the store is merely slow. It must then be charged, so this cannot decide.
+      // Only a cached denial can answer here. An open circuit is left to the caller, because the store may be merely
+      // slow, and must then still be charged.
       return store.route(part).isOpen ? undefined : store.checkNow(part);
     }
 
@@ -72,7 +73,7 @@ export class LocalDecisions {
     return account.findDenial(part.cost, clock.steady(), store.route(part).isUnreachable);
   }
 
-  /** Whether a policy gives this node any credit. That changes with the number of nodes, so any call may warn. */
+  /** Whether a policy gives this node any credit at the present number of nodes. If not, it warns, but only once. */
   hasCreditOrWarn(policy: Policy): boolean {
     const { accounts, lostSavings } = this.#context;
     const terms = accounts.termsOf(policy);
@@ -114,6 +115,7 @@ export class LocalDecisions {
     return canDecide ? { part, account, denial } : undefined;
   }
 
+  /** Spends the credit or records the denial, and returns the decision for the caller. */
   #commit({ part: { cost }, account, denial }: Verdict): Decision {
     const { clock, accounts } = this.#context;
     if (denial !== undefined) {

@@ -16,9 +16,9 @@ import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
 const MINUTE_US = 60_000_000;
 /** A sample lasts this long, so that a burst or the first minutes of a new node cause no warning. */
-const SAMPLE_US = 30 * MINUTE_US;
+const MIN_SAMPLE_US = 30 * MINUTE_US;
 /** With little traffic, a sample goes on until it has this many requests. */
-const SAMPLE_REQUESTS = 100;
+const MIN_SAMPLE_REQUESTS = 100;
 /** A saving below this share is reported. */
 const MIN_SAVING = 0.25;
 
@@ -88,20 +88,23 @@ export class LostSavings {
     this.countStoreUpdate(policy, terms);
   }
 
-  /** Counts a payment or a decision of the store. Only these can end a sample, so requests on credit read no clock. */
+  /**
+   * Counts a payment or a decision of the store. If that completes the sample, it judges the saving and starts anew.
+   * Requests on credit never end a sample, so that they need not read the clock.
+   */
   countStoreUpdate(policy: Policy, terms: CreditTerms): void {
     const sample = this.#openSample(policy);
     sample.storeUpdates += 1;
 
     const ageUs = this.#context.clock.steady() - sample.startedAt;
-    const isComplete = ageUs >= SAMPLE_US && sample.requests >= SAMPLE_REQUESTS;
+    const isComplete = ageUs >= MIN_SAMPLE_US && sample.requests >= MIN_SAMPLE_REQUESTS;
     if (!isComplete) return;
 
     this.#samples.delete(policy.name);
-    this.#reportIfLow(policy, terms, sample, ageUs);
+    this.#reportIfSavingIsLow(policy, terms, sample, ageUs);
   }
 
-  #reportIfLow(policy: Policy, terms: CreditTerms, sample: Sample, ageUs: number): void {
+  #reportIfSavingIsLow(policy: Policy, terms: CreditTerms, sample: Sample, ageUs: number): void {
     const saving = Math.max(1 - sample.storeUpdates / sample.requests, 0);
     if (saving >= MIN_SAVING) return;
 
@@ -149,14 +152,14 @@ function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string
     return "nothing under a limit with thresholds, which need every unit.";
   }
 
-  const exact = limits.find(needsEveryUnit);
-  if (exact !== undefined) {
-    const kind = describeKind(exact);
-    const mayBeWindow = kind === "sliding-log" && !isLong;
-    const hint = mayBeWindow
+  const exactLimit = limits.find(needsEveryUnit);
+  if (exactLimit !== undefined) {
+    const kind = describeKind(exactLimit);
+    const mayBeSmallSlidingWindow = kind === "sliding-log" && !isLong;
+    const hint = mayBeSmallSlidingWindow
       ? " A sliding window of up to 20 is a log, unless you set minCredit."
       : "";
-    return `nothing under a ${kind} limit of ${exact.limit}, which needs every unit.${hint}`;
+    return `nothing under a ${kind} limit of ${exactLimit.limit}, which needs every unit.${hint}`;
   }
 
   // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less
@@ -182,7 +185,8 @@ function explainLowSaving(sample: Sample, { isLong, maxCredit, warmUpUs }: Credi
     const baseCredit = Math.min(maxCredit, USEFUL_CREDIT);
     const rule = `Under this long limit, a node allows a key a cost of at most ${baseCredit} without asking`;
     // A warm-up that is short beside the sample cannot explain the low saving.
-    if (warmUpUs < MIN_SAVING * SAMPLE_US) return `${rule}.`;
+    const isWarmUpShort = warmUpUs < MIN_SAVING * MIN_SAMPLE_US;
+    if (isWarmUpShort) return `${rule}.`;
     return `${rule}, and a new node needs ${toMinutes(warmUpUs)} minutes of uptime to earn that.`;
   }
 

@@ -14,12 +14,13 @@ import type { CreditAccount } from "./credit-account.ts";
 import type { LostSavings } from "./lost-savings.ts";
 import { exceedsLimit } from "./standing.ts";
 
+/** A debt under a long limit is paid within this time. */
 const FLUSH_MS = 1_000;
 /** A batch may be sent early, along with another call, once it is this old. */
 const MIN_BATCH_AGE_US = 20_000;
-/** A node that closes sends this many payments at once, and begins no further ones after CLOSE_US. */
+/** A node that closes sends this many payments at once, and begins no further ones after MAX_CLOSE_US. */
 const CLOSE_BATCH_SIZE = 400;
-const CLOSE_US = 1_000_000;
+const MAX_CLOSE_US = 1_000_000;
 
 interface PaymentOptions extends Pick<StoreContext, "clock" | "timer"> {
   readonly store: GuardedStore;
@@ -38,7 +39,7 @@ export class Payments {
   /** By interval, since that depends on the policy. */
   readonly #batches = new Map<number, Batch>();
   readonly #toFlush = new Set<CreditAccount>();
-  #cancelFlush: (() => void) | undefined;
+  #cancelFlushTimer: (() => void) | undefined;
   #isClosed = false;
 
   constructor(options: PaymentOptions, lostSavings: LostSavings) {
@@ -60,12 +61,12 @@ export class Payments {
     if (this.#isClosed) return;
 
     this.#toFlush.add(account);
-    if (this.#cancelFlush !== undefined) return;
+    if (this.#cancelFlushTimer !== undefined) return;
 
     // The timer keeps the process alive, so that a job pays before it ends. But no job waits for an outage to end.
     const { store, timer } = this.#options;
-    const ref = !store.route(account).isUnreachable;
-    this.#cancelFlush = timer.after(FLUSH_MS, () => this.#flush(), { ref });
+    const keepsProcessAlive = !store.route(account).isUnreachable;
+    this.#cancelFlushTimer = timer.after(FLUSH_MS, () => this.#flush(), { ref: keepsProcessAlive });
   }
 
   /** Pays now, ahead of a call for `part`. Returns a promise if that call should wait for the payment's answer. */
@@ -96,10 +97,10 @@ export class Payments {
   async close(unpaid: CreditAccount[]): Promise<void> {
     const { clock } = this.#options;
     this.#isClosed = true;
-    this.#cancelFlush?.();
+    this.#cancelFlushTimer?.();
     for (const { cancelTimer } of this.#batches.values()) cancelTimer();
 
-    const deadline = clock.steady() + CLOSE_US;
+    const deadline = clock.steady() + MAX_CLOSE_US;
     while (unpaid.length > 0 && clock.steady() < deadline) {
       const accounts = unpaid.splice(-CLOSE_BATCH_SIZE);
       await Promise.all(accounts.map((account) => this.#pay(account, clock.steady())));
@@ -129,9 +130,10 @@ export class Payments {
     }
   }
 
+  /** Pays the accounts that wait for a flush. Those whose server is down stay in the set, for the next one. */
   #flush(): void {
     const { store, clock } = this.#options;
-    this.#cancelFlush = undefined;
+    this.#cancelFlushTimer = undefined;
 
     for (const account of this.#toFlush) {
       if (store.route(account).isUnreachable) this.flushLater(account);
@@ -139,6 +141,7 @@ export class Payments {
     }
   }
 
+  /** Sends the debt of an account, which replaces its planned payments. During an outage, it does nothing. */
   async #pay(account: CreditAccount, now: number): Promise<void> {
     const { store, clock } = this.#options;
     const { policy, key, terms } = account;

@@ -2,7 +2,7 @@
 //
 // Such a store answers, only too late for the request, so the policy's `onStoreFailure` decides as in an outage. Unlike
 // in an outage, the store is still charged in the background. Its denials then reach the denial cache, and limit the
-// key's next requests.
+// key's next requests. A *part* is the cost of a request for one policy and key.
 
 import type { Decision } from "../../decisions/decision.ts";
 import { isPlainTake } from "../../ports/parts.ts";
@@ -64,7 +64,8 @@ export class SlowStoreFallback {
     if (!this.#local.hasCreditOrWarn(part.policy)) return false;
 
     store.nodes.wake();
-    if (store.nodes.isCertain(part.policy, now)) return false;
+    const isBacklogLikely = !store.nodes.isCertain(part.policy, now);
+    if (!isBacklogLikely) return false;
 
     const account = accounts.openUpToDate(part, now);
     if (!account?.hasRoom(part.cost, now)) return false;

@@ -38,8 +38,9 @@ export interface WithRefusal {
   readonly answer: Answer;
   /** The store's latest refusal. The node's denials are copies of it. */
   readonly refusal: Decision;
+  /** Until then, an allowed payment leads to "contested" instead of "known". */
   readonly contestedUntil: number;
-  /** The end of the backoff. */
+  /** The end of the backoff, when the node may pay again. */
   readonly payAt: number;
   /** The time to retry in the key's last denial. For speed, each denial updates it in place. */
   lockedOutUntil: number;
@@ -64,7 +65,8 @@ export function afterRefusedPayment(
   const { decision: refusal, at: now } = answer;
   // If only reservations hold the units, the refusal does not show that other nodes compete for them.
   const contestedUntil = refusal.onlyHeld ? now : Math.min(now + CONTESTED_US, resetAt(answer));
-  const backoffUs = before.kind === "refused" ? terms.longBackoffUs : terms.backoffUs;
+  const isRepeatedRefusal = before.kind === "refused";
+  const backoffUs = isRepeatedRefusal ? terms.longBackoffUs : terms.backoffUs;
   const payAt = now + backoffUs;
 
   const retryAt = Math.max(estimateRetryAt({ answer, refusal, payAt }, terms, creditFreeAt), now);
@@ -103,7 +105,8 @@ function estimateRetryAt(
   creditFreeAt: number,
 ): number {
   // The next payment needs up to one interval to be sent, and gets another for its answer.
-  const nextAnswerAt = payAt + 2 * 1_000 * terms.intervalMs;
+  const intervalUs = 1_000 * terms.intervalMs;
+  const nextAnswerAt = payAt + 2 * intervalUs;
   // Units that reservations hold may come back at any time, so the next answer may already allow the key.
   if (refusal.onlyHeld) return Math.min(nextAnswerAt, resetAt(answer));
 

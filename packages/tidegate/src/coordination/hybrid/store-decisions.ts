@@ -27,7 +27,7 @@ export class StoreDecisions {
   /** Decides a check whose policy gives no credit. */
   checkWithoutCredit(part: Part): Awaitable<Decision> {
     // The key may still have a debt from a plan that did give credit.
-    this.#context.accounts.payNow(part);
+    this.#context.accounts.payAheadOf(part);
     return this.#storeOrFallback.check(part);
   }
 
@@ -36,7 +36,7 @@ export class StoreDecisions {
     const { accounts, clock } = this.#context;
     const wasShortOfCredit = this.#isShortOfCredit(part);
 
-    const payment = accounts.payNow(part, { wantsCredit: true });
+    const payment = accounts.payAheadOf(part, { wantsCredit: true });
     const [decision] = await Promise.all([this.#storeOrFallback.check(part), payment]);
 
     if (wasShortOfCredit) this.#countLostSaving(part, decision);
@@ -49,14 +49,14 @@ export class StoreDecisions {
 
   /** Like check(), for a take that needs only a decision. */
   async takePlain(take: TakeCommand): Promise<Outcome> {
-    // Parts with enough credit only come along, so their policies have not lost a saving.
-    const shortParts = this.#local.canUseCreditOrWarn(take.parts)
+    // For the warning about low savings, count only the parts whose lack of credit has caused this call.
+    const partsShortOfCredit = this.#local.canUseCreditOrWarn(take.parts)
       ? take.parts.filter((part) => this.#isShortOfCredit(part))
       : [];
 
     const outcome = await this.take(take);
 
-    for (const part of shortParts) this.#countLostSaving(part, outcome.decision);
+    for (const part of partsShortOfCredit) this.#countLostSaving(part, outcome.decision);
     if (outcome.decision.allowed) return outcome;
 
     return this.#local.take(take.parts) ?? outcome;
@@ -67,7 +67,7 @@ export class StoreDecisions {
     const { accounts, clock } = this.#context;
     const wantsCredit = !isReservation(take);
 
-    const payments = take.parts.map((part) => accounts.payNow(part, { wantsCredit }));
+    const payments = take.parts.map((part) => accounts.payAheadOf(part, { wantsCredit }));
     const [outcome] = await Promise.all([this.#storeOrFallback.take(take), ...payments]);
     accounts.sweep(take.parts.length, clock.steady());
 

@@ -19,6 +19,7 @@ export interface ChannelOptions
   readonly shortestTimeoutMs?: () => number;
 }
 
+/** The circuit breaker that owns a channel. */
 interface ChannelCircuit extends Breaker {
   readonly timeoutMs: number;
   /** Whether the circuit is open for background calls too. */
@@ -29,15 +30,16 @@ export class Channel {
   readonly #circuit: ChannelCircuit;
   readonly #options: ChannelOptions;
   #queue: CallQueue;
-  #timeout: Timeout;
+  #requestTimeout: Timeout;
   /** Created with the first background call. */
   #backgroundTimeout: Timeout | undefined;
 
+  /** @param queue the queue of the server, if another of its circuits has already created one. */
   constructor(circuit: ChannelCircuit, options: ChannelOptions, queue: CallQueue | undefined) {
     this.#circuit = circuit;
     this.#options = options;
     this.#queue = queue ?? this.#createQueue();
-    this.#timeout = this.#createTimeout();
+    this.#requestTimeout = this.#createRequestTimeout();
   }
 
   /** All circuits of a server share this queue, because the load of one delays the calls of the others. */
@@ -46,7 +48,7 @@ export class Channel {
   }
 
   get timeout(): Timeout {
-    return this.#timeout;
+    return this.#requestTimeout;
   }
 
   /** Sends a call that a caller waits for. The arguments are those of CallQueue.add(). */
@@ -56,7 +58,7 @@ export class Channel {
     weight: number,
     maxQueueMs?: number,
   ): Promise<Answer> {
-    return this.#queue.add(this.#timeout, kind, request, weight, maxQueueMs);
+    return this.#queue.add(this.#requestTimeout, kind, request, weight, maxQueueMs);
   }
 
   sendInBackground<Request, Answer>(
@@ -79,7 +81,7 @@ export class Channel {
    */
   replaceQueue(queue: CallQueue): void {
     this.#queue = queue;
-    this.#timeout = this.#createTimeout();
+    this.#requestTimeout = this.#createRequestTimeout();
   }
 
   #createQueue(): CallQueue {
@@ -87,7 +89,7 @@ export class Channel {
     return new CallQueue({ ...this.#options, shortestTimeoutMs, shed: () => telemetry?.shed?.() });
   }
 
-  #createTimeout(): Timeout {
+  #createRequestTimeout(): Timeout {
     const circuit = this.#circuit;
     return new Timeout(circuit.timeoutMs, { ...this.#options, load: this.#queue }, circuit);
   }

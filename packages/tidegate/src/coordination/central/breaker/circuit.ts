@@ -6,6 +6,8 @@
 //
 // A serverless process may be frozen between requests, so it cannot probe on a timer. Its circuit goes on to "trial"
 // instead: real calls are sent again, and the first result closes or reopens it.
+//
+// A *background call* is one that no request waits for. It has a longer timeout, so it can still use a slow server.
 
 import { type TidegateError, unavailable } from "../../../errors.ts";
 import type { Random } from "../../../ports/random.ts";
@@ -35,7 +37,7 @@ export class Circuit implements Breaker {
 
   readonly #options: CircuitOptions;
   readonly #failureRate = new FailureRate();
-  readonly #schedule: ProbeSchedule;
+  readonly #probeSchedule: ProbeSchedule;
   readonly #prober: Prober;
 
   #state: CircuitState | "trial" = "closed";
@@ -47,7 +49,7 @@ export class Circuit implements Breaker {
     this.timeoutMs = timeoutMs;
     this.#options = options;
     this.diagnosis = new Diagnosis(this, this.#failureRate, options);
-    this.#schedule = new ProbeSchedule(timeoutMs, options);
+    this.#probeSchedule = new ProbeSchedule(timeoutMs, options);
     this.#prober = new Prober({ server, timeoutMs }, options, {
       probeStarted: () => this.#changeState("half-open"),
       probeSucceeded: () => this.#close(),
@@ -90,7 +92,7 @@ export class Circuit implements Breaker {
 
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
   get untilProbeMs(): number {
-    return this.#state === "open" ? this.#schedule.waitMs : 0;
+    return this.#state === "open" ? this.#probeSchedule.waitMs : 0;
   }
 
   /** Creates the error for a call that is not sent because the circuit is open. */
@@ -103,15 +105,15 @@ export class Circuit implements Breaker {
 
   /** Call it before each call. If the probes have slowed down for lack of traffic, the next one is sent now. */
   wake(): void {
-    const wasResting = this.#schedule.isResting;
-    this.#schedule.recordCall();
+    const wasResting = this.#probeSchedule.isResting;
+    this.#probeSchedule.recordCall();
 
     if (wasResting && this.#state === "open") this.#prober.probeNow();
   }
 
   /** Call it before each call of a serverless process. */
   beginTrialIfDue(): void {
-    if (this.#state !== "open" || !this.#schedule.isDue) return;
+    if (this.#state !== "open" || !this.#probeSchedule.isDue) return;
 
     // Telemetry has no state "trial", and gets the nearest one.
     this.#changeState("half-open");
@@ -127,16 +129,16 @@ export class Circuit implements Breaker {
   // The results of calls
 
   countSuccess(generation: number, sentAt = this.#options.clock.now()): void {
-    if (!this.#countsResultsOf(generation)) return;
+    if (!this.#isCurrentResult(generation)) return;
     if (this.#state === "trial") this.#close();
 
     this.#failureRate.recordSuccess(sentAt);
-    this.#schedule.recordSuccess();
+    this.#probeSchedule.recordSuccess();
     this.diagnosis.recordSuccess();
   }
 
   countFailure(generation: number, reason: string): void {
-    if (!this.#countsResultsOf(generation)) return;
+    if (!this.#isCurrentResult(generation)) return;
 
     this.#failureRate.recordFailure(this.#options.clock.now());
     if (this.#state === "trial" || this.#failureRate.shouldOpen) {
@@ -149,8 +151,8 @@ export class Circuit implements Breaker {
     if (!this.isOpen) this.#open(reason);
   }
 
-  /** A background call can pass an open circuit, but its result does not change the state. */
-  #countsResultsOf(generation: number): boolean {
+  /** Only calls since the last opening count, and only while calls may pass. Otherwise the probes decide. */
+  #isCurrentResult(generation: number): boolean {
     return generation === this.#generation && !this.isOpen;
   }
 
@@ -162,7 +164,7 @@ export class Circuit implements Breaker {
 
     const wasClosed = !this.isOpen;
     const explanation = this.diagnosis.recordOpening(failure);
-    const delayMs = this.#schedule.planNext();
+    const delayMs = this.#probeSchedule.planNext();
     this.#generation += 1;
     this.#changeState("open", explanation);
 

@@ -19,6 +19,7 @@ export class Circuits {
   readonly #options: CircuitsOptions;
   /** The oldest first. */
   #all: Circuit[] = [];
+  /** The same circuits, by the address of their server. The circuits of a server share one queue. */
   #byServer = new Map<string, Circuit[]>();
   /** With a single server, most calls have the circuit of the previous call, and need no lookup. */
   #lastRouted: Circuit | undefined;
@@ -49,13 +50,13 @@ export class Circuits {
     return this.route(policy, key, timeoutMs);
   }
 
-  /** Prepares all circuits for a call that is about no key. See Circuit.beginTrialIfDue(). */
+  /** Call it before a ping. A serverless process has no probes, so real calls must try its open circuits. */
   beginDueTrials(): void {
     if (!this.#options.store.isServerless) return;
     for (const circuit of this.#all) circuit.beginTrialIfDue();
   }
 
-  /** If all circuits are open, the newest one, which can explain the outage. */
+  /** The newest circuit if all are open, since it can explain the outage; otherwise undefined. */
   get down(): Circuit | undefined {
     return this.#all.every(({ isOpen }) => isOpen) ? this.#all.at(-1) : undefined;
   }

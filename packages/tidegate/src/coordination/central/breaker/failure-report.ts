@@ -11,6 +11,7 @@ import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { Timing } from "../queue/tick-context.ts";
 
+/** How long failures are collected before their report. */
 const COLLECT_MS = 1_500;
 /** The shortest time between two reports. */
 const QUIET_MS = 10_000;
@@ -31,6 +32,7 @@ interface Failures {
 }
 
 interface SentReport {
+  /** For example, "the shared store failed (connection lost)". */
   readonly failure: string;
   readonly hook: InternalTelemetry["onWarning"];
   readonly atUs: number;
@@ -42,7 +44,7 @@ const lastReports = new WeakMap<object, SentReport>();
 export class FailureReport {
   readonly #serverName: string;
   readonly #options: FailureReportOptions;
-  #failures: Failures | undefined;
+  #unreported: Failures | undefined;
   #reportedAtUs = Number.NEGATIVE_INFINITY;
 
   /** @param server "" if the store has only one. */
@@ -53,43 +55,43 @@ export class FailureReport {
 
   /** The best explanation of the failures that are not yet reported. */
   get reason(): string | undefined {
-    return this.#failures?.reason;
+    return this.#unreported?.reason;
   }
 
   /** Counts a failed call, and plans the report. */
   add(reason: string, { isTimeout }: { isTimeout: boolean }): void {
-    this.#failures ??= { calls: 0, reason };
-    this.#failures.calls += 1;
-    if (!isTimeout) this.#failures.reason = reason;
+    this.#unreported ??= { calls: 0, reason };
+    this.#unreported.calls += 1;
+    if (!isTimeout) this.#unreported.reason = reason;
 
-    if (this.#failures.cancelTimer === undefined) this.#plan(this.#failures);
+    if (this.#unreported.cancelTimer === undefined) this.#planReport(this.#unreported);
   }
 
   /** Replaces the reason of the calls that were already counted. */
   explain(reason: string): void {
-    if (this.#failures !== undefined) this.#failures.reason = reason;
+    if (this.#unreported !== undefined) this.#unreported.reason = reason;
   }
 
   recordOpening(reason: string): void {
-    if (this.#failures !== undefined) this.#failures.openingReason ??= reason;
+    if (this.#unreported !== undefined) this.#unreported.openingReason ??= reason;
   }
 
   /** Reports the failures now, unless this circuit or another one has just reported the same reason. */
   flush(): void {
-    if (this.#failures === undefined) return;
-    const { calls, reason, openingReason, cancelTimer } = this.#failures;
+    if (this.#unreported === undefined) return;
+    const { calls, reason, openingReason, cancelTimer } = this.#unreported;
     cancelTimer?.();
 
     const failure = `${this.#serverName} failed (${reason})`;
     const isRepeat = this.#wasReportedByOtherCircuit(failure) || reason === openingReason;
     if (!isRepeat) this.#warn(calls, failure);
 
-    this.#failures = undefined;
+    this.#unreported = undefined;
   }
 
-  #plan(failures: Failures): void {
-    const { clock, timer, store } = this.#options;
-    const quietLeftMs = QUIET_MS - Math.abs(clock.now() - this.#reportedAtUs) / 1_000;
+  #planReport(failures: Failures): void {
+    const { timer, store } = this.#options;
+    const quietLeftMs = QUIET_MS - this.#msSince(this.#reportedAtUs);
 
     if (!store.isServerless) {
       failures.cancelTimer = timer.after(Math.max(COLLECT_MS, quietLeftMs), () => this.flush());
@@ -100,12 +102,17 @@ export class FailureReport {
   }
 
   #wasReportedByOtherCircuit(failure: string): boolean {
-    const { clock, telemetry, store } = this.#options;
+    const { telemetry, store } = this.#options;
     const last = lastReports.get(store);
     if (last?.failure !== failure || last.hook !== telemetry?.onWarning) return false;
 
     const isOwnReport = last.atUs === this.#reportedAtUs;
-    return !isOwnReport && Math.abs(clock.now() - last.atUs) < QUIET_MS * 1_000;
+    return !isOwnReport && this.#msSince(last.atUs) < QUIET_MS;
+  }
+
+  /** The result is never negative, so that a clock which was set back cannot silence the reports for long. */
+  #msSince(atUs: number): number {
+    return Math.abs(this.#options.clock.now() - atUs) / 1_000;
   }
 
   #warn(calls: number, failure: string): void {

@@ -1,4 +1,5 @@
 // Decides when an open circuit breaker next probes its server: exponential backoff with jitter, from 100 to 500 ms.
+// The delay can be longer in two cases: in a serverless process, and while the limiter has no calls.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Random } from "../../../ports/random.ts";
@@ -9,7 +10,7 @@ const FIRST_DELAY_MS = 100;
 export const MAX_PROBE_DELAY_MS = 500;
 const MAX_DOUBLINGS = 8;
 /** In a serverless process, requests are the probes and wait for them. So the delay may grow to this many timeouts. */
-const SERVERLESS_TIMEOUTS = 4;
+const SERVERLESS_DELAY_IN_TIMEOUTS = 4;
 
 /**
  * If the store has `restsWhenIdle`, the probes rest after this many without a call. They are then so far apart that
@@ -32,8 +33,10 @@ export class ProbeSchedule {
   #dueAtUs = 0;
 
   constructor(timeoutMs: number, options: ScheduleOptions) {
-    const serverlessMs = options.store.isServerless ? SERVERLESS_TIMEOUTS * timeoutMs : 0;
-    this.#maxDelayMs = Math.max(MAX_PROBE_DELAY_MS, serverlessMs);
+    const serverlessDelayMs = options.store.isServerless
+      ? SERVERLESS_DELAY_IN_TIMEOUTS * timeoutMs
+      : 0;
+    this.#maxDelayMs = Math.max(MAX_PROBE_DELAY_MS, serverlessDelayMs);
     this.#options = options;
   }
 

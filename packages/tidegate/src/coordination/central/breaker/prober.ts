@@ -11,8 +11,9 @@ import { BACKGROUND } from "../../../ports/timer.ts";
 import type { Timing } from "../queue/tick-context.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "../queue/timeout.ts";
 
-const MAX_UNANSWERED = 8;
-const MAX_SKIPPED = 59;
+const MAX_UNANSWERED_PINGS = 8;
+/** With that many pings unanswered, only one probe in this many is sent. */
+const THROTTLED_ONE_IN = 60;
 
 interface ProbeTarget {
   readonly server: string;
@@ -75,7 +76,8 @@ export class Prober {
   async #probe(): Promise<void> {
     this.#listener.probeStarted();
 
-    if (this.#unansweredPings >= MAX_UNANSWERED && this.#skippedInARow < MAX_SKIPPED) {
+    const isThrottled = this.#unansweredPings >= MAX_UNANSWERED_PINGS;
+    if (isThrottled && this.#skippedInARow < THROTTLED_ONE_IN - 1) {
       this.#skippedInARow += 1;
       this.#listener.probeFailed(`no answer to ${this.#unansweredPings} probes yet`);
       return;

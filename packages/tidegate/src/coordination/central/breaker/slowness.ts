@@ -2,6 +2,9 @@
 //
 // A Redis that is 80 ms away misses each timeout of 50 ms, so its circuit breaker opens as in an outage. But background
 // calls have a longer timeout and can go on, and the operator needs another remedy: a longer timeout, not a restart.
+//
+// An answer is *late* if it misses its timeout. It is *slow* if it still meets that of background calls. One slow
+// answer shows that the server is alive, but only several late ones in a row show that the problem lasts.
 
 import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -9,8 +12,8 @@ import { MAX_PROBE_DELAY_MS } from "./probe-schedule.ts";
 
 /** With fewer late answers in a row, the server may only have stalled for a moment. */
 const MIN_LATE_IN_A_ROW = 5;
-/** A late answer proves for this long that the server is alive. By then, the next probe has its answer. */
-const PROOF_US = 1_000 * (MAX_PROBE_DELAY_MS + MAX_TIMEOUT_MS);
+/** A slow answer proves for this long that the server is alive. By then, the next probe has its answer. */
+const PROOF_OF_LIFE_US = 1_000 * (MAX_PROBE_DELAY_MS + MAX_TIMEOUT_MS);
 
 export class Slowness {
   readonly #timeoutMs: number;
@@ -33,7 +36,7 @@ export class Slowness {
 
     // The clock may have been set back.
     const ageUs = Math.abs(this.#clock.now() - this.#slowAnswer.atUs);
-    return ageUs < PROOF_US ? this.#slowAnswer.tookMs : undefined;
+    return ageUs < PROOF_OF_LIFE_US ? this.#slowAnswer.tookMs : undefined;
   }
 
   /**
@@ -45,9 +48,8 @@ export class Slowness {
   }
 
   recordLateAnswer(tookMs: number, nowUs: number): void {
-    if (tookMs > this.#timeoutMs && tookMs <= MAX_TIMEOUT_MS) {
-      this.#slowAnswer = { atUs: nowUs, tookMs };
-    }
+    const isSlow = tookMs > this.#timeoutMs && tookMs <= MAX_TIMEOUT_MS;
+    if (isSlow) this.#slowAnswer = { atUs: nowUs, tookMs };
 
     if (this.#lateInARow === 0) this.#firstLateAtUs = nowUs;
     this.#lateInARow += 1;

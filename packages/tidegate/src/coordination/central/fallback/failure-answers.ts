@@ -40,31 +40,30 @@ export class FailureAnswers {
   decide(operation: Operation, part: Part, retryMs: number): Decision {
     return countsInMemory(part.policy)
       ? this.#counts.decide(operation, part)
-      : this.#fixedAnswer(part, retryMs);
+      : this.#allowOrDeny(part, retryMs);
   }
 
-  /** Like decide(), for a take. */
+  /** Like decide(), for a take. The fixed answers come first, and memory then decides the remaining parts. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
-
-    // First decide the parts that need no count, without charging anything. Memory fills the gaps afterwards.
-    const decisions = take.parts.map((part) =>
-      needsCount(part) ? undefined : this.decide("peek", part, retryMs),
-    );
-
     const isAnyCounted = take.parts.some(({ policy }) => countsInMemory(policy));
-    if (!isAnyCounted) return uncountedOutcome(decisions, now);
+    const fixedAnswers = take.parts.map((part) => this.#findFixedAnswer(part, retryMs));
+    if (!isAnyCounted) return uncountedOutcome(fixedAnswers, now);
 
-    if (decisions.some((decision) => decision?.allowed === false)) {
-      // The take is already denied, so memory is charged only if denials count too.
-      if (take.chargeDenied) this.#counts.run(take, decisions);
-      return uncountedOutcome(decisions, now);
-    }
+    const isAlreadyDenied = fixedAnswers.some((answer) => answer?.allowed === false);
+    if (!isAlreadyDenied) return markReceipts(this.#counts.run(take, fixedAnswers));
 
-    // The mark on a receipt sends a later refund to memory instead of the store.
-    const outcome = this.#counts.run(take, decisions);
-    const receipts = outcome.receipts.map((receipt) => receipt && { ...receipt, isFallback: true });
-    return { ...outcome, receipts };
+    // A denied take charges nothing, unless its caller wants denials to count too.
+    if (take.chargeDenied) this.#counts.run(take, fixedAnswers);
+    return uncountedOutcome(fixedAnswers, now);
+  }
+
+  /** Returns a part's decision if no count can change it; undefined if it must be counted. This charges nothing. */
+  #findFixedAnswer(part: Part, retryMs: number): Decision | undefined {
+    if (!countsInMemory(part.policy)) return this.#allowOrDeny(part, retryMs);
+
+    // A cost above the limit itself is denied at any count.
+    return isNever(part.policy, part.cost) ? this.#counts.decide("peek", part) : undefined;
   }
 
   // Changes. The two try methods return undefined if memory has changed nothing, and the command is still to be done.
@@ -104,7 +103,7 @@ export class FailureAnswers {
     if (allowed && !shadow && countsInMemory(policy)) this.#counts.liftBlock(policy, key, askedAt);
   }
 
-  #fixedAnswer({ policy, key, cost }: Part, retryMs = 0): Decision {
+  #allowOrDeny({ policy, key, cost }: Part, retryMs = 0): Decision {
     const now = this.#clock.now();
     return policy.onStoreFailure === "deny"
       ? createFailClosed(policy, key, cost, now, retryMs || DEFAULT_RETRY_MS)
@@ -114,16 +113,17 @@ export class FailureAnswers {
   /** Only an attempt shows whether the reservation was made in memory. */
   #tryChangeReservation(command: HeldCommand): Outcome | undefined {
     const fixedAnswers = command.parts.map(({ policy, key }) =>
-      countsInMemory(policy) ? undefined : this.#fixedAnswer({ policy, key, cost: 0 }),
+      countsInMemory(policy) ? undefined : this.#allowOrDeny({ policy, key, cost: 0 }),
     );
     const outcome = this.#counts.run(command, fixedAnswers);
     return outcome.done ? outcome : undefined;
   }
 }
 
-/** Whether the answer depends on the count in memory. A cost above the limit itself is denied at any count. */
-function needsCount({ policy, cost }: Part): boolean {
-  return countsInMemory(policy) && !isNever(policy, cost);
+/** Marks the receipts of a take in memory, so that its units are given back there instead of in the store. */
+function markReceipts(outcome: Outcome): Outcome {
+  const receipts = outcome.receipts.map((receipt) => receipt && { ...receipt, isFallback: true });
+  return { ...outcome, receipts };
 }
 
 /** The fallback for a call that only the store can answer. */

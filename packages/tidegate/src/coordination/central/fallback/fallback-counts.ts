@@ -1,5 +1,7 @@
 // The counts that a node keeps in its own memory while the shared store is down. A policy whose `onStoreFailure` is
 // "local" applies its whole limit to them. With "share", it applies the limit divided by the number of nodes.
+//
+// A *part* is a cost for one policy and key. lifted-blocks.ts explains why a block in memory may be *lifted*.
 
 import { combineDecisions } from "../../../decisions/combine.ts";
 import { type Decision, withCrossed, withoutStoreFields } from "../../../decisions/decision.ts";
@@ -27,28 +29,28 @@ export class FallbackCounts {
   /** The part's policy must count in memory. */
   decide(operation: Operation, part: Part): Decision {
     const localPart = this.#withLocalLimits(part, isLifted(this.#memory, part));
-    return this.#forCaller(part.policy, this.#memory[operation](localPart));
+    return this.#toFallbackDecision(part.policy, this.#memory[operation](localPart));
   }
 
   /**
    * Runs a command for those of its parts that count in memory. There must be at least one.
-   * @param otherDecisions the decisions for the remaining parts, at the indexes of those parts.
+   * @param uncountedDecisions has the decision of each other part, at the index of that part. The rest is ignored.
    */
-  run(command: Command, otherDecisions: Outcome["decisions"] = []): Outcome {
+  run(command: Command, uncountedDecisions: Outcome["decisions"] = []): Outcome {
     const parts = partsOf(command);
     const outcome = this.#memory.run(this.#toLocalCommand(command));
 
     // Memory has answered for a subset of the parts. Put its answers back among the others.
     const decisions: Decision[] = [];
     const receipts: Outcome["receipts"][number][] = [];
-    let localIndex = 0;
+    let countedIndex = 0;
     for (const [index, { policy }] of parts.entries()) {
       if (countsInMemory(policy)) {
-        decisions.push(this.#forCaller(policy, outcome.decisions[localIndex]!));
-        receipts.push(outcome.receipts[localIndex]);
-        localIndex += 1;
+        decisions.push(this.#toFallbackDecision(policy, outcome.decisions[countedIndex]!));
+        receipts.push(outcome.receipts[countedIndex]);
+        countedIndex += 1;
       } else {
-        decisions.push(otherDecisions[index]!);
+        decisions.push(uncountedDecisions[index]!);
         receipts.push(undefined);
       }
     }
@@ -58,11 +60,12 @@ export class FallbackCounts {
     return { ...outcome, decision, decisions, receipts: hasReceipts ? receipts : [] };
   }
 
-  /** Ends a key's block, unless it began after `askedAt`. */
+  /** Ends a key's block, unless it began after `askedAt`, when the store was asked about the key. */
   liftBlock(policy: Policy, key: string, askedAt: number): void {
     liftBlock(this.#memory, policy, key, askedAt);
   }
 
+  /** Leaves out the parts that memory does not count, and gives the others the limits of this node. */
   #toLocalCommand(command: Command): Command {
     if (!("parts" in command)) {
       const hasLiftedBlock = isLifted(this.#memory, command.part);
@@ -87,7 +90,7 @@ export class FallbackCounts {
     return hasLiftedBlock ? { ...part, policy: withoutBlock(policy) } : part;
   }
 
-  #forCaller(policy: Policy, decision: Decision): Decision {
+  #toFallbackDecision(policy: Policy, decision: Decision): Decision {
     const shown =
       policy.onStoreFailure === "share"
         ? withinShare(decision, shareOfPolicy(policy, this.#countNodes(policy)))

@@ -14,8 +14,8 @@ import { BACKGROUND } from "../../../ports/timer.ts";
 import type { GuardContext } from "../guard-context.ts";
 
 const RETRY_MS = 1_000;
-/** More takes than can be in flight when a connection is lost. */
-const MAX_TAKES = 5_000;
+/** Bounds the memory. It is more than the takes that can be in flight when a connection is lost. */
+const MAX_UNANSWERED = 5_000;
 
 type SendSettlement = (command: HeldCommand) => Promise<unknown>;
 
@@ -40,6 +40,7 @@ export class LateTakes {
     this.#sendSettlement = sendSettlement;
   }
 
+  /** Runs a take in the store, and tracks whether it may have left a reservation. */
   send(tracked: TrackedTake): Outcome | Promise<Outcome> {
     const { take } = tracked;
     tracked.mayHaveRun = true;
@@ -63,7 +64,8 @@ export class LateTakes {
     tracked.wasDenied = !fallback.decision.allowed;
 
     const canUseTimers = this.#context.isAttached() && !this.#context.store.isServerless;
-    if (mayHaveRun && isAbandoned(take) && canUseTimers && this.#unanswered.size < MAX_TAKES) {
+    const needsSettlement = mayHaveRun && isAbandoned(take);
+    if (needsSettlement && canUseTimers && this.#unanswered.size < MAX_UNANSWERED) {
       this.#settleLater(take, ttlUsOf(take) / 1_000);
     }
   }
@@ -133,7 +135,7 @@ export function reportLateCharge(
   telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
 }
 
-/** Whether nobody can end a take's reservation. If the caller chose its id, a retry may still get the answer. */
+/** Whether nobody else can end a take's reservation. A caller who chose the id could still retry, and settle it. */
 function isAbandoned(take: TakeCommand): boolean {
   const hasGeneratedId = take.record?.fresh === true;
   return hasGeneratedId || holdsAbandonedPermit(take);

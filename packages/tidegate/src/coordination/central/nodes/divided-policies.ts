@@ -1,7 +1,8 @@
 // Tracks the policies of one limiter that depend on the number of nodes, and has the shared store count those nodes.
 // Two kinds of policy divide something among the nodes:
 // - With `onStoreFailure: "share"`, each node gets its share of the limit during an outage.
-// - With the coordination "hybrid", each node gets its share of the overshoot as credit.
+// - With the coordination "hybrid", each node gets its share of the overshoot as *credit*: the units that it may
+//   allow without asking the store.
 //
 // A node is normally a process, however many limiters it has. But each limiter gives credit by itself. So if a second
 // limiter of the process has the same "hybrid" policy, it must be counted as a further node.
@@ -26,7 +27,7 @@ interface Registration {
 
 export class DividedPolicies {
   readonly #options: DividedOptions;
-  readonly #node: ProcessNode;
+  readonly #processNode: ProcessNode;
   readonly #isDown: IsDown;
   /** Announces the process as a node. */
   readonly #asProcess: LiveNodes;
@@ -39,7 +40,7 @@ export class DividedPolicies {
 
   constructor(options: DividedOptions, node: ProcessNode, isDown: IsDown) {
     this.#options = options;
-    this.#node = node;
+    this.#processNode = node;
     this.#isDown = isDown;
 
     this.#asProcess = node.liveNodes.get(options.store) ?? this.#createLiveNodes(node.member);
@@ -83,7 +84,7 @@ export class DividedPolicies {
 
     // Join before leaving, so that a replaced policy keeps its count.
     const replaced = this.#registrations.get(name);
-    const liveNodes = isHybrid ? this.#claimCredit(name) : this.#asProcess;
+    const liveNodes = isHybrid ? this.#chooseNodeForCredit(name) : this.#asProcess;
     const count = liveNodes.join(name, expectedNodes, this.#isDown);
     this.#registrations.set(name, { liveNodes, count });
     replaced?.liveNodes.leave(name, this.#isDown);
@@ -97,7 +98,7 @@ export class DividedPolicies {
     this.#registrations.delete(name);
     this.#hybridCounts.delete(name);
 
-    const { creditHolders } = this.#node;
+    const { creditHolders } = this.#processNode;
     if (creditHolders.get(name) === this) creditHolders.delete(name);
   }
 
@@ -113,8 +114,8 @@ export class DividedPolicies {
   }
 
   /** The first limiter with a "hybrid" policy gets the credit of the process. Any other is a further node. */
-  #claimCredit(name: string): LiveNodes {
-    const { creditHolders } = this.#node;
+  #chooseNodeForCredit(name: string): LiveNodes {
+    const { creditHolders } = this.#processNode;
     if (!creditHolders.has(name)) creditHolders.set(name, this);
     if (creditHolders.get(name) === this) return this.#asProcess;
 

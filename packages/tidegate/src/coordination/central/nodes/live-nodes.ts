@@ -14,7 +14,7 @@ import { type TimedCall, withinTimeout } from "../queue/timeout.ts";
 import { ANNOUNCE_MS, GONE_MS, MIN_JITTER, NodeCount } from "./node-count.ts";
 
 /** A client that the application provides may queue an announcement for long, or lose its answer. */
-const TIMEOUT_MS = 30_000;
+const ANSWER_TIMEOUT_MS = 30_000;
 /** If the store has `restsWhenIdle`, a node rests after this many announcements without a request. */
 const MAX_IDLE_ANNOUNCEMENTS = 6;
 /** Separates the names in a roster. A policy's name cannot contain it. */
@@ -53,8 +53,8 @@ export class LiveNodes {
   readonly #counts = new Map<string, NodeCount>();
   /** The highest count at the last answer. A new policy starts with it, because it may be added during an outage. */
   #highestCount = 1;
-  /** Calls of join() without a leave(). `member.policies` counts those of the node's other connections too. */
-  #joins = 0;
+  /** The policies of the limiters on this connection, once for each limiter. `member.policies` has all connections. */
+  #joinedPolicies = 0;
   /** Several limiters share this object. The one with the latest request has the best view of the store. */
   #isDown: IsDown | undefined;
 
@@ -78,7 +78,7 @@ export class LiveNodes {
     this.#counts.set(policy, count);
     count.expect(expectedNodes);
 
-    this.#joins += 1;
+    this.#joinedPolicies += 1;
     this.wake(isDown);
     return count;
   }
@@ -87,7 +87,7 @@ export class LiveNodes {
   wake(isDown: IsDown): void {
     this.#isDown = isDown;
     this.#idleAnnouncements = 0;
-    if (this.#state === "announcing" || this.#joins === 0) return;
+    if (this.#state === "announcing" || this.#joinedPolicies === 0) return;
 
     this.#state = "announcing";
     for (const count of this.#counts.values()) count.resume();
@@ -97,22 +97,22 @@ export class LiveNodes {
   /** Removes a policy of a limiter. The last one stops the announcements. */
   leave(policy: string, isDown: IsDown): void {
     const { policies } = this.#options.member;
-    const limiters = policies.get(policy)! - 1;
-    if (limiters > 0) {
-      policies.set(policy, limiters);
+    const otherLimiters = policies.get(policy)! - 1;
+    if (otherLimiters > 0) {
+      policies.set(policy, otherLimiters);
     } else {
       policies.delete(policy);
       this.#counts.delete(policy);
     }
 
-    this.#joins -= 1;
-    if (this.#joins > 0) return;
+    this.#joinedPolicies -= 1;
+    if (this.#joinedPolicies > 0) return;
 
     this.#counts.clear();
-    if (this.#state === "announcing") this.#stop(isDown);
+    if (this.#state === "announcing") this.#stopAndDeregister(isDown);
   }
 
-  #stop(isDown: IsDown): void {
+  #stopAndDeregister(isDown: IsDown): void {
     const { member, store } = this.#options;
     this.#state = "resting";
     this.#cancelStep?.();
@@ -150,7 +150,10 @@ export class LiveNodes {
     if (!isCancelled) this.#endRound(round, answer);
   }
 
-  /** @param answer undefined if the announcement was skipped or has failed. */
+  /**
+   * Updates the counts, and then plans the next announcement or rests.
+   * @param answer undefined if the announcement was skipped or has failed.
+   */
   #endRound(round: Round, answer: NodesByPolicy | undefined): void {
     const { store, clock } = this.#options;
     this.#updateCounts(round, answer);
@@ -170,7 +173,7 @@ export class LiveNodes {
   #send(): TimedCall<RosterCounts> {
     const { store, member } = this.#options;
     const roster = [...member.policies.keys()].sort().join(SEPARATOR);
-    return withinTimeout(TIMEOUT_MS, this.#options, () =>
+    return withinTimeout(ANSWER_TIMEOUT_MS, this.#options, () =>
       store.announce(member.id!, GONE_MS, roster),
     );
   }

@@ -2,7 +2,8 @@
 // switch its own limit off. So only a window of calls is in flight, and the others wait here. If too many wait, some
 // are shed: they end with OVERLOADED, which denies a check.
 //
-// waiting-calls.ts decides which call goes next, and tick.ts ends the calls that have waited for too long.
+// waiting-calls.ts decides which call goes next. The calls that began in one tick of the event loop share a timer, and
+// their Tick ends those that have waited for too long.
 
 import { OVERLOADED } from "../../../errors.ts";
 import type { Awaitable } from "../../../ports/awaitable.ts";
@@ -60,12 +61,16 @@ export interface CallQueueOptions extends SendWindowOptions, BudgetOptions {
 export class CallQueue implements Load, CallSender {
   readonly maxQueueMs: number;
   readonly #options: CallQueueOptions;
+  /** Bounds the weight of the calls in flight. */
   readonly #window: SendWindow;
-  readonly #budget: BacklogBudget;
+  /** Bounds the waiting calls. */
+  readonly #backlogBudget: BacklogBudget;
   readonly #waiting = new WaitingCalls<AnyCall>();
   /** Calls of a large batch whose turn came while their circuit breaker was open. They wait for resume(). */
   readonly #paused = new Set<AnyCall>();
+  /** The number of answers that arrived while the store was at full load. */
   #busyAnswers = 0;
+  /** When the most recently answered call was sent, in microseconds. */
   #answeredUpTo = Number.NEGATIVE_INFINITY;
   #isRefillPlanned = false;
 
@@ -73,7 +78,7 @@ export class CallQueue implements Load, CallSender {
     this.#options = options;
     this.#window = new SendWindow(options);
     this.maxQueueMs = options.maxQueueMs ?? MAX_QUEUE_MS;
-    this.#budget = new BacklogBudget(this.maxQueueMs, options);
+    this.#backlogBudget = new BacklogBudget(this.maxQueueMs, options);
   }
 
   /**
@@ -106,7 +111,7 @@ export class CallQueue implements Load, CallSender {
     return this.#waiting.size > 0 || this.#window.isFull;
   }
 
-  /** Call it when a circuit closes. */
+  /** Puts the paused calls back in line. Call it when a circuit closes. */
   resume(): void {
     for (const call of this.#paused) this.#enqueue(call);
     this.#paused.clear();
@@ -144,7 +149,7 @@ export class CallQueue implements Load, CallSender {
       this.#paused.delete(call);
     }
 
-    this.#budget.release(call);
+    this.#backlogBudget.release(call);
     this.#planRefill();
   }
 
@@ -159,7 +164,7 @@ export class CallQueue implements Load, CallSender {
     this.#window.recordAnswer();
     this.#answeredUpTo = call.sentAt;
 
-    if (this.#budget.hasBacklog || this.#window.keepsStoreBusy) this.#busyAnswers += 1;
+    if (this.#backlogBudget.hasBacklog || this.#window.keepsStoreBusy) this.#busyAnswers += 1;
   }
 
   // Waiting
@@ -168,9 +173,13 @@ export class CallQueue implements Load, CallSender {
     const kind = kindOf(call);
     const name = `${purpose}:${kind.nameOf(call.request)}`;
     this.#waiting.add(call, name, purpose === "urgent");
-    this.#budget.count(call, name, kind.bytes);
+    this.#backlogBudget.count(call, name, kind.bytes);
+    this.#shedExcess();
+  }
 
-    while (this.#waiting.size > 0 && this.#budget.isExceeded(this.#waiting.size)) {
+  /** A call that gives up reports back through ended(), which frees its share of the budget. */
+  #shedExcess(): void {
+    while (this.#waiting.size > 0 && this.#backlogBudget.isExceeded(this.#waiting.size)) {
       this.#waiting.takeVictim().giveUp(OVERLOADED);
     }
   }
@@ -203,7 +212,7 @@ export class CallQueue implements Load, CallSender {
       const answer = kind.answerFromMemory?.(call.request);
       if (answer !== undefined) {
         call.answerFromMemory(answer);
-      } else if (call.tick.timer.isLate) {
+      } else if (call.tick.timer.isTooLateToSend) {
         call.giveUp(call.tick.deadlineError);
       } else {
         call.markSentAfterWait(now);

@@ -24,7 +24,7 @@ export interface CallKind<Request, Answer> {
   late?(request: Request, answer: Answer): void;
 }
 
-/** "dropped" is any end that shows nothing about the store's health, such as an answer from memory. */
+/** How a call has ended. "dropped" is any end that shows nothing about the store's health, as from a cache. */
 export type CallEnd = "answered" | "failed" | "dropped";
 
 export type CallState = "waiting" | "sent" | "over";
@@ -48,9 +48,9 @@ export class PendingCall<Request, Answer> {
   readonly tick: Tick;
 
   // Two parts of the queue keep their data here, which saves an object for each waiting call.
-  /** Belongs to WaitingCalls. */
+  /** Its place in line while it waits. Only WaitingCalls uses it. */
   position: Position<AnyCall> | undefined;
-  /** Belongs to BacklogBudget. */
+  /** The memory that is counted for it. Only BacklogBudget uses it. */
   heapBytes = 0;
 
   readonly #sender: CallSender | undefined;
@@ -92,8 +92,8 @@ export class PendingCall<Request, Answer> {
 
   /** Whether the call is waiting in the queue, or has lost time there. */
   get hasQueued(): boolean {
-    const queuedUs = this.#sentAt - this.tick.startedAt;
-    return this.#state !== "sent" || queuedUs !== 0;
+    const wasSentAtOnce = this.#state === "sent" && this.#sentAt === this.tick.startedAt;
+    return !wasSentAtOnce;
   }
 
   /** Whether the call is waiting beyond its timeout. */
@@ -113,8 +113,8 @@ export class PendingCall<Request, Answer> {
 
   /** Waits for the store's result, and returns `this.answer`. */
   wait(result: Awaitable<Answer>): Promise<Answer> {
-    const later: Thenable<Answer> = isThenable(result) ? result : Promise.resolve(result);
-    later.then(
+    const pending: Thenable<Answer> = isThenable(result) ? result : Promise.resolve(result);
+    pending.then(
       (answer) => this.#receiveAnswer(answer),
       (error) => this.receiveError(error),
     );
@@ -133,6 +133,7 @@ export class PendingCall<Request, Answer> {
     this.#resolveAnswer(answer);
   }
 
+  /** Handles an error of the store. POSTPONED and OVERLOADED mean that it is only busy, and has not run the call. */
   receiveError(error: unknown): void {
     const isPostponed = error === POSTPONED && this.#sender !== undefined;
 

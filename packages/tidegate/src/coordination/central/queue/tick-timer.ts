@@ -4,10 +4,10 @@
 //   0 ──────── 50 ms ──────────────── 4 s ──────── 5 s
 //              onTimeout()                         onDeadline()
 //              └─ isOverdue ───────────────────────►
-//                                     └─ isLate ───►
+//                                     └────────────► isTooLateToSend
 //
-// If the calls may wait no longer than their timeout, that is their deadline: they are late from 40 ms on, and only
-// onDeadline() is called.
+// If the calls may wait no longer than their timeout, that is their deadline: it is too late to send them from 40 ms
+// on, and only onDeadline() is called.
 
 import { STEPS } from "../../../ports/timer.ts";
 import type { Timing } from "./tick-context.ts";
@@ -28,7 +28,7 @@ export class TickTimer {
   readonly #context: TimerContext;
   readonly #listener: TimerListener;
   #isOverdue = false;
-  #isLate = false;
+  #isTooLateToSend = false;
   #cancel: (() => void) | undefined;
 
   constructor(context: TimerContext, maxWaitMs: number, listener: TimerListener) {
@@ -43,23 +43,25 @@ export class TickTimer {
   }
 
   /** Whether it is too late to send a call: the store might charge it, but could not answer before the deadline. */
-  get isLate(): boolean {
-    return this.#isLate;
+  get isTooLateToSend(): boolean {
+    return this.#isTooLateToSend;
   }
 
+  /** Runs the timer to the timeout. */
   start(): void {
     this.#awaitStep(1);
   }
 
+  /** Runs the timer on to the deadline. In the last fifth of the whole wait, no call is sent any more. */
   extendToDeadline(): void {
     const { timer, scheduler, timeoutMs } = this.#context;
-    const leftMs = this.maxWaitMs - timeoutMs;
-    const lateMs = Math.min(this.maxWaitMs / STEPS, leftMs);
+    const extensionMs = this.maxWaitMs - timeoutMs;
+    const lastStepMs = Math.min(this.maxWaitMs / STEPS, extensionMs);
 
     this.#isOverdue = true;
-    this.#cancel = timer.after(leftMs - lateMs, () => {
-      this.#isLate = true;
-      this.#cancel = timer.after(lateMs, () =>
+    this.#cancel = timer.after(extensionMs - lastStepMs, () => {
+      this.#isTooLateToSend = true;
+      this.#cancel = timer.after(lastStepMs, () =>
         scheduler.afterTick(() => this.#listener.onDeadline()),
       );
     });
@@ -75,7 +77,7 @@ export class TickTimer {
     // No timer is shorter than a millisecond. So a timeout of 3 ms has only three steps, and no last fifth.
     const stepCount = Math.min(STEPS, Math.ceil(timeoutMs));
     const isLastFifth = step === STEPS;
-    if (isLastFifth && this.#isTimeoutTheDeadline) this.#isLate = true;
+    if (isLastFifth && this.#isTimeoutTheDeadline) this.#isTooLateToSend = true;
 
     this.#cancel = timer.after(timeoutMs / stepCount, () => {
       if (step < stepCount) {

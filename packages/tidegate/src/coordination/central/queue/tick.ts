@@ -8,6 +8,7 @@
 //   at the timeout     outage, but a batch waits    the call waits, unless it is lost
 //   at the deadline    outage                       overload
 //
+// A *batch* is a tick with hundreds of calls. A call is *lost* if the store has answered a much later one.
 // After an outage, the policy's `onStoreFailure` decides a check. After overload, the check is denied.
 // docs/design/overload.md has the reasons.
 
@@ -50,53 +51,53 @@ export class Tick implements TimerListener, SilenceListener {
   readonly timer: TickTimer;
   /** A finished call is replaced by undefined, so that it can be garbage-collected while the others wait. */
   readonly #calls: (TickCall | undefined)[] = [];
-  #openCalls = 0;
-  /** The load's count at the start, or at the last silence. The store is busy if the count has risen since. */
-  #busyAnswers: number;
-  /** The circuit's generation when a call was last sent; undefined once that attempt has a result. */
+  #unfinishedCalls = 0;
+  /** The store's answers at full load, as counted at the start or the last silence. It is busy if more have come. */
+  #busyAnswersBefore: number;
+  /** How often the circuit had opened when a call was last sent; undefined once that attempt has a result. */
   #attemptGeneration: number | undefined;
 
   constructor(context: TickContext, maxWaitMs: number) {
     this.context = context;
     this.startedAt = context.clock.now();
     this.timer = new TickTimer(context, maxWaitMs, this);
-    this.#busyAnswers = busyAnswersOf(context.load);
+    this.#busyAnswersBefore = busyAnswersOf(context.load);
     this.beginAttempt();
   }
 
   /** Returns the index for remove(). */
   add(call: TickCall): number {
-    this.#openCalls += 1;
+    this.#unfinishedCalls += 1;
     return this.#calls.push(call) - 1;
   }
 
   remove(index: number): void {
     this.#calls[index] = undefined;
-    this.#openCalls -= 1;
+    this.#unfinishedCalls -= 1;
 
-    if (this.#openCalls === 0) {
+    if (this.#unfinishedCalls === 0) {
       this.timer.cancel();
       this.context.silenceWatch.delete(this);
     }
   }
 
   startTimer(): void {
-    if (this.#openCalls > 0) this.timer.start();
+    if (this.#unfinishedCalls > 0) this.timer.start();
   }
 
   // Outage or overload
 
   onTimeout(): void {
     this.#endCallsThatCannotWait();
-    if (this.#openCalls === 0) return;
+    if (this.#unfinishedCalls === 0) return;
 
     this.context.silenceWatch.add(this);
     this.timer.extendToDeadline();
   }
 
-  /** Earlier answers no longer show that the store is busy, so the waiting calls are judged again. */
+  /** The store has stopped answering. Its earlier answers no longer show that it is busy, so judge the calls again. */
   onSilence(): void {
-    this.#busyAnswers = busyAnswersOf(this.context.load);
+    this.#busyAnswersBefore = busyAnswersOf(this.context.load);
     this.#endCallsThatCannotWait();
   }
 
@@ -111,7 +112,7 @@ export class Tick implements TimerListener, SilenceListener {
 
   /** A batch waits for an open circuit to close, for as long as it can still be sent. */
   get awaitsCircuit(): boolean {
-    return this.context.breaker.isOpen === true && this.#isBatch && !this.timer.isLate;
+    return this.context.breaker.isOpen === true && this.#isBatch && !this.timer.isTooLateToSend;
   }
 
   #endCallsThatCannotWait(): void {
@@ -128,7 +129,7 @@ export class Tick implements TimerListener, SilenceListener {
   }
 
   get #isStoreBusy(): boolean {
-    return isBusySince(this.context.load, this.#busyAnswers);
+    return isBusySince(this.context.load, this.#busyAnswersBefore);
   }
 
   /**

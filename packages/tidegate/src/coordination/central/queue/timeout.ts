@@ -31,9 +31,9 @@ export class Timeout {
   /** The calls of the present tick of the event loop, with one Tick for each deadline. */
   readonly #presentTicks: Tick[] = [];
   /** Created once, because a stack trace takes longer than a decision. */
-  #error: NoAnswerError | undefined;
-  /** True until the first timer starts. The store may be making its first connection until then. */
-  #isStarting = true;
+  #noAnswerError: NoAnswerError | undefined;
+  /** Until the first timer starts, the store may still be making its first connection. */
+  #isBeforeFirstTimer = true;
 
   /** @param breaker gets the results of the calls. An owner that counts them by itself needs only `isOpen`, if any. */
   constructor(timeoutMs: number, options: TimeoutOptions, breaker: Partial<Breaker> = {}) {
@@ -47,7 +47,7 @@ export class Timeout {
       breaker,
       timeoutMs,
       silenceWatch: new SilenceWatch(timeoutMs, options),
-      timeoutError: () => (this.#error ??= new NoAnswerError(timeoutMs)),
+      timeoutError: () => (this.#noAnswerError ??= new NoAnswerError(timeoutMs)),
     };
   }
 
@@ -68,7 +68,7 @@ export class Timeout {
     this.#presentTicks.push(tick);
 
     // The first connection may fail before this tick has ended, so listen for its result at once.
-    const firstConnection = this.#isStarting ? this.#watchConnection() : undefined;
+    const firstConnection = this.#isBeforeFirstTimer ? this.#watchConnection() : undefined;
 
     this.#context.scheduler.afterTick(async () => {
       // These callbacks run in the order of the ticks, so this removes `tick`.
@@ -77,7 +77,7 @@ export class Timeout {
       const connection = firstConnection ?? this.#watchConnection();
       if (connection !== undefined) await connection;
 
-      this.#isStarting = false;
+      this.#isBeforeFirstTimer = false;
       tick.startTimer();
     });
     return tick;

@@ -1,7 +1,7 @@
 // Orders the calls that wait for a busy store, so that a flood on one key cannot starve the others. The calls of one
 // key are a *flow*. Three classes take turns:
 //
-//   urgent   permits, and units that go back    round robin by flow
+//   urgent   calls that free or keep units      round robin by flow
 //   sparse   the first few calls of each flow   newest first, so that a user does not wait for an earlier batch
 //   bulk     all flows with several calls       round robin by flow, so that a flood gets no more turns than a customer
 //
@@ -14,10 +14,12 @@ import { Arrivals, type Entry, type WaitingCall } from "./arrivals.ts";
 type CallClass = "urgent" | "sparse" | "bulk";
 
 /** The weight that each class may send in its turn. A plain check has a weight of 1. */
-const QUANTUM = { urgent: 16, sparse: 12, bulk: 4 };
+const WEIGHT_PER_TURN = { urgent: 16, sparse: 12, bulk: 4 };
 const NEXT_CLASS = { urgent: "sparse", sparse: "bulk", bulk: "urgent" } as const;
 /** The calls of a flow are sparse up to this weight, which is about the requests of one web page. */
 const SPARSE_WEIGHT = 32;
+/** A flow is taken for a flood if this many like it would outweigh the number of waiting calls. */
+const FLOOD_FACTOR = 10;
 
 interface Flow<Call extends WaitingCall> extends Linked<Flow<Call>> {
   readonly name: string;
@@ -50,9 +52,10 @@ export class WaitingCalls<Call extends Positioned<Call>> {
   /** The heaviest flow that is not urgent. It is an estimate, because only add() updates it. */
   #heaviest: Flow<Call> | undefined;
 
+  /** The class whose turn it is. */
   #turn: CallClass = "urgent";
   /** The weight that each class may still send. A heavy call can make it negative, which shortens the next turn. */
-  readonly #deficits = { ...QUANTUM };
+  readonly #weightLeft = { ...WEIGHT_PER_TURN };
 
   /** Calls that arrive with no microtask between them have arrived together, and share this id. */
   #groupId = 0;
@@ -109,7 +112,7 @@ export class WaitingCalls<Call extends Positioned<Call>> {
 
   /** Charges the call from takeNext() to its class, if it is sent. One that ends without the store costs nothing. */
   chargeTurn({ weight }: Call): void {
-    this.#deficits[this.#turn] -= weight;
+    this.#weightLeft[this.#turn] -= weight;
   }
 
   /** Removes and returns the call to shed if too many wait. A call must be waiting. */
@@ -121,10 +124,10 @@ export class WaitingCalls<Call extends Positioned<Call>> {
 
   /** Passes the turn on until a class has both calls and some weight left to send. */
   #advanceTurn(): void {
-    const deficits = this.#deficits;
-    while (deficits[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
+    const weightLeft = this.#weightLeft;
+    while (weightLeft[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
       // A class cannot save up the rest of a turn that it did not need.
-      deficits[this.#turn] = Math.min(deficits[this.#turn], 0) + QUANTUM[this.#turn];
+      weightLeft[this.#turn] = Math.min(weightLeft[this.#turn], 0) + WEIGHT_PER_TURN[this.#turn];
       this.#turn = NEXT_CLASS[this.#turn];
     }
   }
@@ -143,7 +146,7 @@ export class WaitingCalls<Call extends Positioned<Call>> {
   #findVictim(): Call {
     // A flow that fills a tenth of the queue is most likely the flood, and loses its newest call.
     const heaviest = this.#heaviest;
-    if (heaviest !== undefined && 10 * heaviest.weight > this.#size) {
+    if (heaviest !== undefined && FLOOD_FACTOR * heaviest.weight > this.#size) {
       return heaviest.calls.last!.call;
     }
 
