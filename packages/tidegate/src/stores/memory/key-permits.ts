@@ -14,9 +14,9 @@ import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
-import { type KeySpace, permitName } from "./key-space.ts";
+import { type KeySpace, permitName } from "./tables/key-space.ts";
 import { advanceState } from "./key-steps.ts";
-import { type KeyLocation, stateAt } from "./policy-tables.ts";
+import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 
 /** Does something with a permit in a key's state. Returns false or undefined if the permit is not there. */
 type PermitAction<Result> = (

@@ -16,11 +16,11 @@ import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import type { KeptKeys } from "./eviction.ts";
+import type { KeptKeys } from "./tables/eviction.ts";
 import { KeyLedgers } from "./key-ledgers.ts";
-import { isShared, type KeySpace } from "./key-space.ts";
+import { isShared, type KeySpace } from "./tables/key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
-import { type KeyLocation, stateAt } from "./policy-tables.ts";
+import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 import type { RecordBounds } from "./records.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */

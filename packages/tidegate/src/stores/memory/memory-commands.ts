@@ -13,7 +13,7 @@ import type { Command, Outcome, Part, TakeCommand, Undone } from "../../ports/st
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
 import { identifyRequest } from "../request-identity.ts";
 import { KeyPermits } from "./key-permits.ts";
-import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
+import { type KeySpace, SWEEP_EVERY } from "./tables/key-space.ts";
 import { KeySteps } from "./key-steps.ts";
 import { MemoryReservations } from "./memory-reservations.ts";
 import { type TakeAnswer, takeParts } from "./memory-take.ts";

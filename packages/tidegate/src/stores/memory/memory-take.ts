@@ -13,9 +13,9 @@ import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part, TakeCommand, TakeWaiter } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { isShared, permitName } from "./key-space.ts";
+import { isShared, permitName } from "./tables/key-space.ts";
 import type { KeySteps } from "./key-steps.ts";
-import { type KeyLocation, stateAt } from "./policy-tables.ts";
+import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 import { affectsSiblings, shareDenials } from "./sibling-parts.ts";
 
 /** The answer for one part. For speed, the three phases of a take fill in this one object instead of copying it. */

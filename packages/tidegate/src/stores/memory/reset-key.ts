@@ -14,7 +14,7 @@ import type { Policy } from "../../policy/policy.ts";
 import { MAX_RECORD_MS } from "../../policy/policy-settings.ts";
 import type { ResetCommand } from "../../ports/store.ts";
 import { advanceState, type KeySteps } from "./key-steps.ts";
-import { stateAt } from "./policy-tables.ts";
+import { stateAt } from "./tables/policy-tables.ts";
 
 export function resetKey(steps: KeySteps, command: ResetCommand, now: number): void {
   if (command.only === undefined) {

@@ -8,9 +8,9 @@ import { groupBy } from "../../platform/es2024.ts";
 import { nameOfKey } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import { recordDenial } from "./certain-excess.ts";
-import { isShared } from "./key-space.ts";
+import { isShared } from "./tables/key-space.ts";
 import type { KeySteps } from "./key-steps.ts";
-import type { KeyLocation } from "./policy-tables.ts";
+import type { KeyLocation } from "./tables/policy-tables.ts";
 
 /** A part whose wait is known, and that has not been charged yet. All times are in microseconds. */
 interface DecidedPart {

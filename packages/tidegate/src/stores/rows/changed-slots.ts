@@ -1,8 +1,8 @@
 // Marks the slots of one KeyTable that plain checks have changed since the last save, with a bit for each slot. With a
 // million keys in use, a set of their names made each call to the service a fifth slower.
 
-import type { KeyTable } from "../memory/key-table.ts";
-import { CHUNK_SLOTS } from "../memory/slot-flags.ts";
+import type { KeyTable } from "../memory/tables/key-table.ts";
+import { CHUNK_SLOTS } from "../memory/tables/slot-flags.ts";
 
 const WORD_SHIFT = 5;
 const SLOTS_PER_WORD = 1 << WORD_SHIFT;

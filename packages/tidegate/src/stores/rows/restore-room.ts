@@ -3,8 +3,8 @@
 // looks at a random sample and may miss the few keys that can go, so this class tries every key.
 
 import type { Policy } from "../../policy/policy.ts";
-import type { KeySpace } from "../memory/key-space.ts";
-import { bytesOfKey, type CountName, type KeyTable } from "../memory/key-table.ts";
+import type { KeySpace } from "../memory/tables/key-space.ts";
+import { bytesOfKey, type CountName, type KeyTable } from "../memory/tables/key-table.ts";
 
 interface Candidate {
   readonly table: KeyTable;

@@ -8,7 +8,7 @@
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { LedgerData } from "../memory/key-ledgers.ts";
-import type { CountName } from "../memory/key-table.ts";
+import type { CountName } from "../memory/tables/key-table.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
 import { readLimits, writeLimits } from "./limit-format.ts";
 import type {

@@ -7,7 +7,7 @@ import type { State } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type CountName, type KeyTable, NO_SLOT } from "../memory/key-table.ts";
+import { type CountName, type KeyTable, NO_SLOT } from "../memory/tables/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { RecordedAnswer, type RecordedPart } from "../memory/recorded-answers.ts";
 import { splitRecordName } from "../memory/records.ts";

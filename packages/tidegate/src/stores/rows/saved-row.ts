@@ -6,7 +6,7 @@ import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { LedgerData } from "../memory/key-ledgers.ts";
-import type { CountName } from "../memory/key-table.ts";
+import type { CountName } from "../memory/tables/key-table.ts";
 import type { WaiterData } from "../memory/oldest-waiters.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
 

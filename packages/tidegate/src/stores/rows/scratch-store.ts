@@ -2,7 +2,7 @@
 // the time of a single check in SQLite, so the last one is emptied and used again. A batch runs synchronously, so the
 // process needs only one.
 
-import { FIRST_SLOT } from "../memory/key-table.ts";
+import { FIRST_SLOT } from "../memory/tables/key-table.ts";
 import { InMemory } from "../memory/memory-store.ts";
 
 /** The highest bound that a memory store accepts. A batch stays far below it, so no key is evicted. */

@@ -2,8 +2,8 @@
 // memory bound. There are two kinds: lists of limits, and choices. A choice is a string that names the limits that a
 // request has chosen, such as its plan.
 
-import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { bytesOfMetadata, type KeyMetadata } from "../../algorithms/state/metadata.ts";
+import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { bytesOfMetadata, type KeyMetadata } from "../../../algorithms/state/metadata.ts";
 
 /** Size of a limit in a list, in bytes, as measured. If requests bring their own limits, each key may have a list. */
 const LIMIT_BYTES = 400;

@@ -5,16 +5,16 @@
 // stored: it shares a count with other new keys, chosen by a hash. So a flood of keys can neither free a limited key
 // nor lock out all newcomers.
 
-import { carryOver } from "../../algorithms/changed-limits.ts";
-import { sameRules } from "../../algorithms/compare-limits.ts";
-import { freshState, viewOf } from "../../algorithms/state/key-state.ts";
-import type { State } from "../../algorithms/state/state.ts";
-import { fnv1a } from "../../platform/fnv1a.ts";
-import type { Policy } from "../../policy/policy.ts";
-import type { Random } from "../../ports/random.ts";
+import { carryOver } from "../../../algorithms/changed-limits.ts";
+import { sameRules } from "../../../algorithms/compare-limits.ts";
+import { freshState, viewOf } from "../../../algorithms/state/key-state.ts";
+import type { State } from "../../../algorithms/state/state.ts";
+import { fnv1a } from "../../../platform/fnv1a.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { Random } from "../../../ports/random.ts";
 import { findVictim, type KeptKeys } from "./eviction.ts";
 import { type KeyLocation, PolicyTables, stateAt } from "./policy-tables.ts";
-import { recordName } from "./records.ts";
+import { recordName } from "../records.ts";
 
 /** Receives the events of a full store. */
 export interface RoomListener {

@@ -5,9 +5,9 @@
 //
 // Most tables need none of this, so the arrays stay empty until a key does. The setters update the memory usage.
 
-import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { bytesOfMetadata, type KeyMetadata } from "../../algorithms/state/metadata.ts";
-import type { KeyEntries } from "../../algorithms/state/state.ts";
+import type { CompiledLimit } from "../../../algorithms/dispatch.ts";
+import { bytesOfMetadata, type KeyMetadata } from "../../../algorithms/state/metadata.ts";
+import type { KeyEntries } from "../../../algorithms/state/state.ts";
 import { type MemoryUsage, SharedValues } from "./shared-values.ts";
 
 type Limits = readonly CompiledLimit[];

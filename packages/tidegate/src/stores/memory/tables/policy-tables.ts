@@ -4,11 +4,11 @@
 // for each width, which is usually just one. If a policy gets a second limit, for example, its keys need more numbers.
 // They stay in the old table until their next request, which converts them and moves them to the wider one.
 
-import { carryOver } from "../../algorithms/changed-limits.ts";
-import type { ClockStep } from "../../algorithms/clock-step.ts";
-import type { State } from "../../algorithms/state/state.ts";
-import { ownCopy } from "../../policy/counted-key.ts";
-import type { Policy } from "../../policy/policy.ts";
+import { carryOver } from "../../../algorithms/changed-limits.ts";
+import type { ClockStep } from "../../../algorithms/clock-step.ts";
+import type { State } from "../../../algorithms/state/state.ts";
+import { ownCopy } from "../../../policy/counted-key.ts";
+import type { Policy } from "../../../policy/policy.ts";
 import { type CountName, KeyTable } from "./key-table.ts";
 import type { MemoryUsage } from "./shared-values.ts";
 

@@ -2,8 +2,8 @@
 // being limited must stay, and the best victim is the one that would soon have expired anyway. To search all keys would
 // take too long, so we compare a random sample.
 
-import type { Policy } from "../../policy/policy.ts";
-import type { Random } from "../../ports/random.ts";
+import type { Policy } from "../../../policy/policy.ts";
+import type { Random } from "../../../ports/random.ts";
 import { FIRST_SLOT, type KeyTable } from "./key-table.ts";
 import type { KeyLocation, NamedTable, PolicyTables } from "./policy-tables.ts";
 

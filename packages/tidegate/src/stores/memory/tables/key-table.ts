@@ -5,11 +5,11 @@
 // For example, with 2 numbers for each key and 1,024 slots in a chunk, slot 1,025 has the numbers 2 and 3 of the second
 // chunk. Anything that is not a number, such as a log or a block, is kept by slot in SlotExtras.
 
-import { carryOver } from "../../algorithms/changed-limits.ts";
-import { type ClockStep, followClock } from "../../algorithms/clock-step.ts";
-import { sameLimits, sameRules } from "../../algorithms/compare-limits.ts";
-import { longestReset, peek } from "../../algorithms/decide.ts";
-import { type CompiledLimit, isLimited } from "../../algorithms/dispatch.ts";
+import { carryOver } from "../../../algorithms/changed-limits.ts";
+import { type ClockStep, followClock } from "../../../algorithms/clock-step.ts";
+import { sameLimits, sameRules } from "../../../algorithms/compare-limits.ts";
+import { longestReset, peek } from "../../../algorithms/decide.ts";
+import { type CompiledLimit, isLimited } from "../../../algorithms/dispatch.ts";
 import {
   advanceMetadata,
   followClockMetadata,
@@ -17,9 +17,9 @@ import {
   type KeyMetadata,
   metadataOf,
   NO_METADATA,
-} from "../../algorithms/state/metadata.ts";
-import { mapLimits, type State, widthOf } from "../../algorithms/state/state.ts";
-import { LargeMap } from "../../platform/large-map.ts";
+} from "../../../algorithms/state/metadata.ts";
+import { mapLimits, type State, widthOf } from "../../../algorithms/state/state.ts";
+import { LargeMap } from "../../../platform/large-map.ts";
 import type { MemoryUsage } from "./shared-values.ts";
 import { SlotExtras } from "./slot-extras.ts";
 import { CHUNK_BITS, CHUNK_MASK, CHUNK_SLOTS, SlotFlags } from "./slot-flags.ts";
