@@ -9,7 +9,10 @@ import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 import type { PartAnswer } from "./part-answer.ts";
 
-/** Returns the outcome of a command. Its main decision is that of the part with the longest wait. */
+/**
+ * Returns the outcome of a command. Its main decision is that of the part with the longest wait.
+ * @param at when the store answered, in microseconds.
+ */
 export function buildOutcome(
   parts: readonly Part[],
   answers: readonly PartAnswer[],
@@ -35,8 +38,8 @@ export function buildOutcome(
     }
   }
 
-  const done = !receipts.includes(undefined);
-  return { decision: decisions[mainIndex]!, decisions, done, receipts, at };
+  const tookAllParts = !receipts.includes(undefined);
+  return { decision: decisions[mainIndex]!, decisions, done: tookAllParts, receipts, at };
 }
 
 /** Like buildOutcome(), for a command that took nothing. */

@@ -4,8 +4,10 @@
 //
 //   always                     the flags, and the numbers of the key's state
 //   with DETAILS               wait, blockedUs, and for each limit: its wait, the units taken, and their mark
-//   with HAS_HOLD and TAKEN    the receipt's holdAt
-//   with HAS_HOLD, not TAKEN   the units of the key that open reservations hold
+//   with HAS_HOLD and TAKEN    the receipt's holdAt: the instant under which this reservation's hold is filed
+//   with HAS_HOLD, not TAKEN   the units of the key that other reservations hold
+//
+// A hold is the estimate that a reservation has taken and not yet settled. HAS_PERMIT and BEHIND add no numbers.
 //
 // Most answers need no DETAILS: nothing had to wait, each limit gave the whole cost, and the marks follow from the
 // state. A mark tells a limit which units a receipt stands for. So an allowed request under a token bucket, whose state
@@ -34,11 +36,12 @@ export interface PartAnswer {
   readonly isBehind?: boolean;
 }
 
-const TAKEN = 1;
+// The bits of the flags
+const TAKEN = 1; // The answer has a receipt.
 const DETAILS = 2;
-const HAS_PERMIT = 4;
+const HAS_PERMIT = 4; // The answer's holdsPermit.
 const HAS_HOLD = 8;
-const BEHIND = 16;
+const BEHIND = 16; // The answer's isBehind.
 
 /** A list of numbers, and the position of the next one. */
 export interface NumberReader {
@@ -95,10 +98,7 @@ export function readPart(
   now: number,
 ): PartAnswer {
   const flags = next(reader);
-  const state = briefState(width, now);
-  for (let index = 0; index < width; index += 1) {
-    state.numbers[state.at + index] = next(reader);
-  }
+  const state = readState(reader, width, now);
 
   let wait = 0;
   let blockedUs = 0;
@@ -121,18 +121,25 @@ export function readPart(
     }
   }
 
+  const isTaken = (flags & TAKEN) !== 0;
+  const hasHold = (flags & HAS_HOLD) !== 0;
   let receipt: Receipt | undefined;
-  let held = 0;
-  if (flags & TAKEN) {
-    receipt =
-      flags & HAS_HOLD ? { cost, units, marks, holdAt: next(reader) } : { cost, units, marks };
-  } else if (flags & HAS_HOLD) {
-    held = next(reader);
+  if (isTaken) {
+    receipt = hasHold ? { cost, units, marks, holdAt: next(reader) } : { cost, units, marks };
   }
+  const held = hasHold && !isTaken ? next(reader) : 0;
 
   const holdsPermit = (flags & HAS_PERMIT) !== 0;
   const isBehind = (flags & BEHIND) !== 0;
   return { state, wait, waits, blockedUs, receipt, held, holdsPermit, isBehind };
+}
+
+function readState(reader: NumberReader, width: number, now: number): State {
+  const state = briefState(width, now);
+  for (let index = 0; index < width; index += 1) {
+    state.numbers[state.at + index] = next(reader);
+  }
+  return state;
 }
 
 /** Returns the mark that a take gets if it leaves the key in this state. */

@@ -23,12 +23,12 @@ export function identifyRequest(
 
   const sign = kind === "give" ? "-" : "";
   const otherParts = parts.slice(1).map(identifyPart).join("");
-  const wholeCall = whole === undefined ? "" : `/${listText(whole)}`;
+  const wholeCall = whole === undefined ? "" : `/${identifyParts(whole)}`;
   return `${sign}${cost}${otherParts}${wholeCall}`;
 }
 
 /** Returns a string that identifies parts in any order. */
-export function listText(parts: readonly Part[]): string {
+export function identifyParts(parts: readonly Part[]): string {
   return parts.map(identifyPart).sort().join("");
 }
 
@@ -38,7 +38,7 @@ function identifyPart({ policy, key, cost }: Part): string {
 }
 
 /** Returns a string that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */
-export function limitsOf(parts: readonly Part[]): string {
+export function identifyLimits(parts: readonly Part[]): string {
   return parts.map(({ policy }) => policy.identity).join(";");
 }
 
@@ -48,8 +48,12 @@ export function reusedId(id: string): TidegateError {
   return invalid({ path: ["id"], expected: "unique to one request", got }, "INVALID_REQUEST");
 }
 
-/** Whether a command must look for records. A settlement under concurrency limits alone has no estimate to correct. */
+/**
+ * Whether a command that settles or extends a reservation must look for its records. It may skip that only if it is a
+ * settlement that expects no record, and has only concurrency limits: these have no estimate to correct.
+ */
 export function needsRecords({ kind, parts, hasNoRecord }: HeldCommand): boolean {
-  if (kind === "extend" || !hasNoRecord) return true;
-  return !parts.every(({ policy }) => hasOnlyPermits(policy));
+  const onlyReleasesPermits =
+    kind !== "extend" && hasNoRecord && parts.every(({ policy }) => hasOnlyPermits(policy));
+  return !onlyReleasesPermits;
 }

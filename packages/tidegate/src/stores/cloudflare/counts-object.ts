@@ -2,7 +2,7 @@
 // as one transaction. The object keeps nothing in memory, so Cloudflare may evict it between any two requests.
 
 import { createWallClock } from "../../runtime/system-clock.ts";
-import { RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
+import { NO_ROW, RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
 import type { RowCall } from "../rows/row-calls.ts";
 import {
   READ_ROW,
@@ -16,23 +16,24 @@ import { readWire, writeWire } from "./object-wire.ts";
 
 /** A write may delete this many expired rows, so that they go faster than new ones come. */
 const SWEPT_PER_CHANGE = 2;
+const SECOND_US = 1_000_000;
 
 /** The part of a Durable Object's storage that Tidegate uses. */
 export interface ObjectStorage {
   /** Only a class in `new_sqlite_classes` has it. */
   readonly sql: {
-    /** Runs a statement. */
+    /** Runs a statement at once, with `values` in place of its question marks. */
     exec(
       query: string,
       ...values: (string | number)[]
     ): {
       /** The number of rows that it has changed. */
       readonly rowsWritten: number;
-      /** Returns its rows. */
+      /** Returns the selected rows, each with its values by column. */
       toArray(): Record<string, unknown>[];
     };
   };
-  /** Runs `work` in a transaction. */
+  /** Commits the writes of `work`, or rolls them back if it throws. */
   transactionSync<Result>(work: () => Result): Result;
 }
 
@@ -47,8 +48,8 @@ export class TidegateCounts {
   readonly #storage: ObjectStorage;
   readonly #clock = createWallClock();
 
-  /** Cloudflare calls it. */
-  constructor(state: { /** Its database. */ readonly storage: ObjectStorage }) {
+  /** Creates the table of counts, unless the object has it from an earlier run. */
+  constructor(state: { /** The object's own SQLite. */ readonly storage: ObjectStorage }) {
     this.#storage = state.storage;
     this.#storage.sql.exec(SQLITE_TABLE);
   }
@@ -60,8 +61,8 @@ export class TidegateCounts {
   }
 }
 
-/** Runs the calls in a request's body, and returns the body of the response. */
-export function answerCalls(storage: ObjectStorage, body: string, now: number): string {
+/** Runs the calls in a request's body at `nowUs`, and returns the body of the response. */
+export function answerCalls(storage: ObjectStorage, body: string, nowUs: number): string {
   const batch = new RowBatch();
   for (const call of readWire(body) as RowCall[]) {
     batch.add(call);
@@ -69,11 +70,11 @@ export function answerCalls(storage: ObjectStorage, body: string, now: number): 
 
   return storage.transactionSync(() => {
     const stored = readRows(storage, batch.names);
-    const { results, changes } = batch.run(stored, now);
+    const { results, changes } = batch.run(stored, nowUs);
     writeRows(storage, changes, stored);
 
     if (changes.length > 0) {
-      storage.sql.exec(SWEEP_ROWS, now / 1_000_000, SWEPT_PER_CHANGE * changes.length);
+      storage.sql.exec(SWEEP_ROWS, nowUs / SECOND_US, SWEPT_PER_CHANGE * changes.length);
     }
     return writeWire(results);
   });
@@ -94,7 +95,7 @@ function writeRows(
   stored: StoredRows,
 ): void {
   for (const { name, text, expires } of changes) {
-    if (text === "") {
+    if (text === NO_ROW) {
       sql.exec(REMOVE_ROW, name);
       continue;
     }

@@ -27,7 +27,7 @@ interface Batch {
 }
 
 const OBJECT_PREFIX = "tidegate-";
-/** It gets the calls that have no key. */
+/** The object for calls that have no key. */
 const FIRST_OBJECT = "tidegate-0";
 /** The standard seed of FNV-1a. All Workers must choose the same object for a key. */
 const HASH_SEED = 0x811c9dc5;
@@ -44,28 +44,28 @@ export class DurableObjectStore implements RemoteStore {
   readonly isCluster = true;
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
-  readonly #objects: number;
+  readonly #objectCount: number;
   readonly #send: SendToObject;
   /** The batches that have not been sent yet, by the name of their object. */
   readonly #batches = new Map<string, Batch>();
 
-  constructor(objects: number, send: SendToObject) {
-    this.#objects = objects;
+  constructor(objectCount: number, send: SendToObject) {
+    this.#objectCount = objectCount;
     this.#send = send;
   }
 
   check(part: Part): Promise<Decision> {
-    return this.#add(this.nodeOf(part.policy, part.key), toRowCall("check", part));
+    return this.#call(this.nodeOf(part.policy, part.key), toRowCall("check", part));
   }
 
   peek(part: Part): Promise<Decision> {
-    return this.#add(this.nodeOf(part.policy, part.key), toRowCall("peek", part));
+    return this.#call(this.nodeOf(part.policy, part.key), toRowCall("peek", part));
   }
 
   /** `split` has made sure that all parts of a command belong to one object. */
   run(command: Command): Promise<Outcome> {
     const { policy, key } = partsOf(command)[0]!;
-    return this.#add(this.nodeOf(policy, key), command);
+    return this.#call(this.nodeOf(policy, key), command);
   }
 
   split<P extends Part>(parts: readonly P[]): readonly (readonly P[])[] {
@@ -73,11 +73,11 @@ export class DurableObjectStore implements RemoteStore {
   }
 
   ping(): Promise<void> {
-    return this.#add(FIRST_OBJECT, { kind: "ping" });
+    return this.#call(FIRST_OBJECT, { kind: "ping" });
   }
 
   announce(limiter: string, ttlMs: number, roster: string): Promise<RosterCounts> {
-    return this.#add(FIRST_OBJECT, { kind: "announce", limiter, ttlMs, roster });
+    return this.#call(FIRST_OBJECT, { kind: "announce", limiter, ttlMs, roster });
   }
 
   // There is no connection to open or close.
@@ -92,10 +92,11 @@ export class DurableObjectStore implements RemoteStore {
     const hash = fnv1a(key, HASH_SEED);
     // The low bits of this hash are poorly mixed, so the high ones are folded into them.
     const folded = (hash ^ (hash >>> 16)) >>> 0;
-    return OBJECT_PREFIX + (folded % this.#objects);
+    return OBJECT_PREFIX + (folded % this.#objectCount);
   }
 
-  async #add<Value>(object: string, call: RowCall): Promise<Value> {
+  /** Adds a call to the object's next batch. The first call schedules the fetch, which sends all added by then. */
+  async #call<Value>(object: string, call: RowCall): Promise<Value> {
     const batch = getOrCreate(this.#batches, object, () => {
       const calls: RowCall[] = [];
       return { calls, results: this.#sendSoon(object, calls) };

@@ -71,12 +71,19 @@ function encode(value: unknown, seen: Map<object, number>): Encoded {
 
   if (Array.isArray(value)) return ["list", Array.from(value, (element) => encode(element, seen))];
 
-  const fields = Object.entries(withoutLocalFields(value)).map(
-    ([name, field]): [string, Encoded] => {
-      if (name === "calendar") return [name, ["calendar", writeLimits([value as CompiledLimit])]];
-      return [name, encode(field, seen)];
-    },
-  );
+  return encodeObject(value, seen);
+}
+
+function encodeObject(object: object, seen: Map<object, number>): Tagged {
+  const fields: [name: string, value: Encoded][] = [];
+  for (const [name, field] of Object.entries(withoutLocalFields(object))) {
+    // Only a limit has a field of this name.
+    const encoded: Encoded =
+      name === "calendar"
+        ? ["calendar", writeLimits([object as CompiledLimit])]
+        : encode(field, seen);
+    fields.push([name, encoded]);
+  }
   return ["object", fields];
 }
 
@@ -96,7 +103,9 @@ type SentField = Exclude<keyof Part, "maxQueueMs">;
 
 /** The limiter adds its store and a decision to the parts of a call (see CallPart). These stay in the Worker. */
 function withoutLocalFields(value: object): object {
-  if (!("store" in value)) return value;
+  const isCallPart = "store" in value;
+  if (!isCallPart) return value;
+
   const { policy, key, cost, used, keepUs } = value as unknown as Part;
   // If Part gets another field, this no longer compiles.
   return { policy, key, cost, used, keepUs } satisfies Record<SentField, unknown>;

@@ -28,8 +28,8 @@ interface Denial {
 }
 
 /** An addition to a tally. A tally starts anew in each window of the clock. */
-interface TallyStep {
-  /** The kind of guess and the index of the limit, such as "held0". Saved ledgers contain these names. */
+interface Addition {
+  /** The kind of guess and the index of the limit, such as "held0" or "sent1". Saved ledgers have these names. */
   readonly name: string;
   readonly windowUs: number;
   /** The tally is raised to this before `amount` is added. */
@@ -47,41 +47,46 @@ export function recordDenial(steps: KeySteps, { part, state: keyState, waits }: 
     // The slots of a leaky bucket and the permits in use are no estimates.
     if (!takesBack(limit)) return true;
 
-    const held = sumHeldUnits(steps.ledgers.holdsOf(part, now), now, periodStartOf(limit, state));
+    const heldUnits = sumHeldUnits(
+      steps.ledgers.holdsOf(part, now),
+      now,
+      periodStartOf(limit, state),
+    );
     const { cost } = part;
-    const step =
-      tallyForHolds(limit, state, cost, held) ?? tallyForWeighting(limit, state, cost, held);
-    const restsOnGuess = step !== undefined;
+    const addition =
+      additionIfDeniedByHolds(limit, state, cost, heldUnits) ??
+      additionIfDeniedByWeighting(limit, state, cost, heldUnits);
+    const restsOnGuess = addition !== undefined;
     if (!restsOnGuess) return true;
 
-    const total = addToTally(steps, part, step, now);
+    const total = addToTally(steps, part, addition, now);
     return total > limit.limit;
   });
   return isExceededByLimit.includes(true);
 }
 
-/** Applies if the cost would fit without the held units. That cost may be an estimate too, so it counts requests. */
-function tallyForHolds(
+/** For a cost that would fit without the held units. It may be an estimate too, so this tally counts requests. */
+function additionIfDeniedByHolds(
   limit: CompiledLimit,
   state: State,
   cost: number,
-  held: number,
-): TallyStep | undefined {
-  const fitsWithoutHeld = held > 0 && consumed(limit, state) - held + cost <= limit.limit;
+  heldUnits: number,
+): Addition | undefined {
+  const fitsWithoutHeld = heldUnits > 0 && consumed(limit, state) - heldUnits + cost <= limit.limit;
   if (!fitsWithoutHeld) return undefined;
   return { name: `held${state.index}`, windowUs: HELD_RETRY_US, floor: 0, amount: 1 };
 }
 
-/** Applies if the cost would fit into a sliding window without the weighted share of the previous window. */
-function tallyForWeighting(
+/** For a cost that would fit into a sliding window without the weighted share of the previous window. */
+function additionIfDeniedByWeighting(
   limit: CompiledLimit,
   state: State,
   cost: number,
-  held: number,
-): TallyStep | undefined {
+  heldUnits: number,
+): Addition | undefined {
   if (limit.algorithm !== "sliding-window") return undefined;
 
-  const spentInWindow = Math.max(countOf(state) - held, 0);
+  const spentInWindow = Math.max(countOf(state) - heldUnits, 0);
   if (spentInWindow + cost > limit.limit) return undefined;
 
   // This tally counts the units that the caller has asked for. The spent ones are only its floor: an allowed request
@@ -94,9 +99,9 @@ function tallyForWeighting(
   };
 }
 
-/** Updates a tally in the key's ledger, and returns its new total. */
-function addToTally(steps: KeySteps, part: Part, step: TallyStep, now: number): number {
-  const { name, windowUs, floor, amount } = step;
+/** Updates a tally in the key's ledger (its data besides the counts), and returns its new total. */
+function addToTally(steps: KeySteps, part: Part, addition: Addition, now: number): number {
+  const { name, windowUs, floor, amount } = addition;
   const at = now - (now % windowUs);
   const until = at + windowUs;
 

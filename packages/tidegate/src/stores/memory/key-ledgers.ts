@@ -1,6 +1,10 @@
 // The ledgers of the keys in memory. A ledger has the data of a key besides its counts, and most keys have none. It is
 // created by a reset, a reservation, a take that may be given back, or a denial under `blockFor`, and expires when none
 // of them needs it any more. Lua twin: redis/lua/ledger.lua.
+//
+// A take returns a receipt, with which its units can be given back. For a token bucket, the receipt says when those
+// units flow back by themselves. Each refund brings that instant forward for later receipts, so the ledger keeps the
+// sum of refunds, as microseconds of refill.
 
 import {
   changeHolds,
@@ -108,7 +112,7 @@ export class KeyLedgers {
     return this.find(policy, key, now)?.holds ?? [];
   }
 
-  /** Returns the held units of a key. Only a denial needs them, so without a wait it skips the search and returns 0. */
+  /** Returns the held units of a key for a denial, which has a `wait`. An allowed part gets 0, without a search. */
   heldFor(part: PolicyKey, wait: number, now: number): number {
     return wait > 0 ? sumHeldUnits(this.holdsOf(part, now), now) : 0;
   }

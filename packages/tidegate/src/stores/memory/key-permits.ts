@@ -14,8 +14,8 @@ import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type PermitHeld, Permits } from "../../algorithms/state/permits.ts";
 import type { State } from "../../algorithms/state/state.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
-import { type KeySpace, permitName } from "./tables/key-space.ts";
 import { advanceState } from "./key-steps.ts";
+import { type KeySpace, permitName } from "./tables/key-space.ts";
 import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 
 /** Does something with a permit in a key's state. Returns false or undefined if the permit is not there. */
@@ -32,7 +32,7 @@ export class KeyPermits {
     this.#space = space;
   }
 
-  /** Searches for a take, and converts the key whether or not it has the permit. */
+  /** Finds the permit that a repeated take may hold already. Converts the key whether or not it has the permit. */
   find(part: Part, id: string, now: number): PermitHeld | undefined {
     return part.policy.hasPermits ? this.#convertAndApply(findPermit, part, id, now) : undefined;
   }
@@ -87,13 +87,13 @@ export class KeyPermits {
 
   /** The read-only search. It does not look into a shared count: if the key has one, the permit may be there. */
   #mayHold(part: Part, id: string, now: number): boolean {
-    const state = this.#readState(part, now);
+    const state = this.#readConvertedState(part, now);
     if (state !== undefined && containsPermit(state, id, now)) return true;
     return part.policy.hasPermits && this.#space.hasShared(part.policy, part.key);
   }
 
   /** If the key has other limits, returns a converted copy: only a permit that outlasts the conversion counts. */
-  #readState({ policy, key }: Part, now: number): State | undefined {
+  #readConvertedState({ policy, key }: Part, now: number): State | undefined {
     const location = this.#space.findAsStored(policy, key);
     if (location === undefined) return undefined;
 

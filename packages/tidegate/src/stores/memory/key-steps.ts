@@ -16,19 +16,19 @@ import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import type { KeptKeys } from "./tables/eviction.ts";
 import { KeyLedgers } from "./key-ledgers.ts";
-import { isShared, type KeySpace } from "./tables/key-space.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
-import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 import type { RecordBounds } from "./records.ts";
+import type { KeptKeys } from "./tables/eviction.ts";
+import { isShared, type KeySpace } from "./tables/key-space.ts";
+import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(MAX_WIDTH);
-/** The waiters get this share of the memory, and the ledgers get the rest. */
+/** The records of jobs that wait in schedule() get this share of the memory, and the ledgers get the rest. */
 const WAITERS_SHARE = 1 / 8;
 
-/** Gossip observes the charges of its store, to report them to the other nodes. */
+/** Gossip, in which nodes share counts without a server, observes the charges to report them to the other nodes. */
 export interface ChargeObserver {
   /** The units are negative if they were given back. */
   onCharge(policy: Policy, key: string, units: number): void;
@@ -104,13 +104,15 @@ export class KeySteps {
     const { policy, key } = part;
     const ledger = this.ledgers.find(policy, key, now);
     const state = this.advance(part, now);
-    if (ledger !== undefined && returned.takenAt <= ledger.resetAt) return false;
+    const wasResetSince = ledger !== undefined && returned.takenAt <= ledger.resetAt;
+    if (wasResetSince) return false;
 
     const observer = this.#observer;
     const usedBefore = observer?.usedOf(policy, state) ?? 0;
     giveBack(policy.limits, state, returned, ledger?.refunds);
     observer?.onCharge(policy, key, observer.usedOf(policy, state) - usedBefore);
 
+    // giveBack() may have added to the ledger's refunds, and so changed its size.
     if (ledger !== undefined) this.ledgers.update(ledger, now);
     return true;
   }

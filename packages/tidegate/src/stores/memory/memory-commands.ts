@@ -1,6 +1,7 @@
 // Runs the commands of the memory store: everything besides the fast path of a plain check. ports/store.ts defines
 // them. A command has parts, each with a policy, a key and a cost. A take or a give may also have a request id, in its
-// field `record`; retries.ts then makes sure that it runs only once.
+// field `record`; retries.ts then makes sure that it runs only once. A permit is a request's share of a concurrency
+// limit, and a hold is the estimate that a reservation has taken and not yet settled.
 //
 // Lua twins: redis/lua/commands.lua and take.lua. A differential test keeps both sides equal, so change them together.
 
@@ -13,7 +14,6 @@ import type { Command, Outcome, Part, TakeCommand, Undone } from "../../ports/st
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
 import { identifyRequest } from "../request-identity.ts";
 import { KeyPermits } from "./key-permits.ts";
-import { type KeySpace, SWEEP_EVERY } from "./tables/key-space.ts";
 import { KeySteps } from "./key-steps.ts";
 import { MemoryReservations } from "./memory-reservations.ts";
 import { type TakeAnswer, takeParts } from "./memory-take.ts";
@@ -21,11 +21,13 @@ import type { RecordedAnswer } from "./recorded-answers.ts";
 import { type RecordBounds, Records } from "./records.ts";
 import { resetKey } from "./reset-key.ts";
 import { Retries, ttlOfAnswer } from "./retries.ts";
+import { type KeySpace, SWEEP_EVERY } from "./tables/key-space.ts";
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
 
 export class MemoryCommands {
   readonly steps: KeySteps;
+  /** The answers under request ids. */
   readonly records: Records<RecordedAnswer>;
   readonly #space: KeySpace;
   readonly #permits: KeyPermits;
@@ -161,11 +163,14 @@ export class MemoryCommands {
 
     const answersInDebt = parts.map((part, index) => {
       const answer = this.steps.peek(part, part.cost, now);
-      return { ...answer, wait: answer.wait || (deniedUs?.[index] ?? 0) };
+      // Gossip may deny a part for which the local count has room, and then supplies the wait.
+      const gossipWaitUs = deniedUs?.[index] ?? 0;
+      return { ...answer, wait: answer.wait || gossipWaitUs };
     });
     return buildOutcome(parts, answersInDebt, now, "local");
   }
 
+  /** Gives units back, once for each request id. A refund that is refused is recorded as "denied". */
   #give(command: GiveCommand, now: number): Outcome {
     const { part, takenAt, receipt, record: requestId } = command;
     // The outcome describes the key afterwards, like a peek at a cost of 0.
@@ -200,8 +205,8 @@ export class MemoryCommands {
     if (isRetry || receipt?.holdAt === undefined) return;
 
     const { ttlUs } = undoes;
-    const change = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
-    this.steps.ledgers.changeHold(part, change, takenAt, now);
+    const removal = { at: receipt.holdAt, ends: takenAt + ttlUs, ttlUs, held: -part.cost };
+    this.steps.ledgers.changeHold(part, removal, takenAt, now);
   }
 
   #readUsage(part: Part, now: number): Outcome {
@@ -216,6 +221,7 @@ export class MemoryCommands {
     const usage = {
       limits: buildUsage(policy, answerForOneUnit, this.steps.ledgers.holdsOf(part, now)),
       blockedUntil: answer.blockedUs > 0 ? now + answer.blockedUs : 0,
+      // If the caller names no limits, such as a plan, report those that the key's last charge chose.
       chosen: policy.choice === "" ? metadataOf(answer.state).choice : "",
       source: "local",
     } as const;

@@ -4,8 +4,7 @@
 // count as held, and it may have permits of concurrency limits. For example, a call reserves 1,000 tokens and is
 // settled with 400: the hold ends, and 600 tokens go back to the key.
 
-import type { Receipt } from "../../algorithms/state/receipts.ts";
-import { carryReceipt } from "../../algorithms/state/receipts.ts";
+import { carryReceipt, type Receipt } from "../../algorithms/state/receipts.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type { HeldCommand, Part } from "../../ports/store.ts";
 import { needsRecords } from "../request-identity.ts";
@@ -42,7 +41,7 @@ export class MemoryReservations {
 
   /** Replaces the estimates by the true costs, and releases the permits. Returns whether it found either. */
   settle(command: HeldCommand, now: number): boolean {
-    const reservations = this.#find(command, now);
+    const reservations = this.#findReservations(command, now);
     for (const reservation of reservations) {
       const { record } = reservation;
       if (record.status === "settled") continue;
@@ -62,6 +61,7 @@ export class MemoryReservations {
     return reservations.length > 0 || hadPermit;
   }
 
+  /** Charges what a part has used beyond its estimate, or gives back what it has not used. */
   #correctEstimate({ taken, receipt, part }: ReservedPart, takenAt: number, now: number): void {
     const excess = (part.used ?? taken.cost) - taken.cost;
     if (excess > 0) {
@@ -77,14 +77,14 @@ export class MemoryReservations {
 
   /** Restarts the ttl of a reservation and of its permits. Returns whether all of it was still held. */
   extend(command: HeldCommand, now: number): boolean {
-    const withPermit = new Set<Part>();
+    const partsWithPermit = new Set<Part>();
     for (const part of command.parts) {
       const wasExtended = this.#permits.extend(part, command.id, now);
-      if (wasExtended) withPermit.add(part);
+      if (wasExtended) partsWithPermit.add(part);
     }
 
-    const reservations = this.#find(command, now);
-    if (reservations.length === 0) return isHeldByPermitsAlone(command.parts, withPermit);
+    const reservations = this.#findReservations(command, now);
+    if (reservations.length === 0) return isHeldByPermitsAlone(command.parts, partsWithPermit);
 
     const open = reservations.filter(({ record }) => record.status !== "settled");
     for (const reservation of open) {
@@ -92,7 +92,7 @@ export class MemoryReservations {
     }
 
     const areAllOpen = open.length === reservations.length;
-    return areAllOpen && open.every((reservation) => hasKeptPermits(reservation, withPermit));
+    return areAllOpen && open.every((reservation) => hasKeptPermits(reservation, partsWithPermit));
   }
 
   #restartTtl(reservation: Reservation, now: number): void {
@@ -104,8 +104,8 @@ export class MemoryReservations {
     this.#changeHolds(reservation, "add", now);
     this.#records.set(record, now);
 
-    // The receipts of token buckets need the key's refunds for as long as the reservation lasts. As with a hold, Redis
-    // advances the key's counts when it stores them.
+    // To give units back to a token bucket, we need the key's earlier refunds, so they must last as long as the
+    // reservation. Redis brings the key's counts to the present when it stores them, and we must do the same.
     for (const { part } of parts) {
       if (!hasTokenBucket(part.policy)) continue;
       this.#steps.advance(part, now);
@@ -122,17 +122,13 @@ export class MemoryReservations {
       // Redis keeps a key's counts and holds in one value, so it advances the counts here. We must do the same.
       this.#steps.advance(part, now);
       const held = action === "add" ? taken.cost : -taken.cost;
-      this.#steps.ledgers.changeHold(
-        part,
-        { at: receipt.holdAt, ends, ttlUs, held },
-        record.at,
-        now,
-      );
+      const change = { at: receipt.holdAt, ends, ttlUs, held };
+      this.#steps.ledgers.changeHold(part, change, record.at, now);
     }
   }
 
   /** Returns the reservations under the command's id that took units and were not rolled back. */
-  #find(command: HeldCommand, now: number): Reservation[] {
+  #findReservations(command: HeldCommand, now: number): Reservation[] {
     const reservations: Reservation[] = [];
     if (!needsRecords(command)) return reservations;
 
@@ -163,17 +159,18 @@ function matchParts(recorded: readonly RecordedPart[], parts: readonly Part[]): 
   return matched;
 }
 
-/** Whether each part that got a permit, and whose policy still has a concurrency limit, is among `withPermit`. */
-function hasKeptPermits({ parts }: Reservation, withPermit: ReadonlySet<Part>): boolean {
+/** Whether each part that got a permit still has it, unless its policy no longer has a concurrency limit. */
+function hasKeptPermits({ parts }: Reservation, partsWithPermit: ReadonlySet<Part>): boolean {
   return parts.every(({ taken, part }) => {
     const needsPermit = taken.answer.holdsPermit && part.policy.hasPermits;
-    return !needsPermit || withPermit.has(part);
+    return !needsPermit || partsWithPermit.has(part);
   });
 }
 
 /** A reservation under concurrency limits alone has no record. It lasts while each part that needs a permit has one. */
-function isHeldByPermitsAlone(parts: readonly Part[], withPermit: ReadonlySet<Part>): boolean {
-  const lacksPermit = (part: Part) => part.cost > 0 && !part.policy.shadow && !withPermit.has(part);
+function isHeldByPermitsAlone(parts: readonly Part[], partsWithPermit: ReadonlySet<Part>): boolean {
+  const lacksPermit = (part: Part) =>
+    part.cost > 0 && !part.policy.shadow && !partsWithPermit.has(part);
   const hasOnlyConcurrencyLimits = parts.every(({ policy }) => hasOnlyPermits(policy));
-  return withPermit.size > 0 && hasOnlyConcurrencyLimits && !parts.some(lacksPermit);
+  return partsWithPermit.size > 0 && hasOnlyConcurrencyLimits && !parts.some(lacksPermit);
 }

@@ -2,6 +2,8 @@
 // first finds the wait of each part, and charges them only if none has to wait. Lua twin: redis/lua/take.lua.
 //
 // A policy in shadow mode never denies the take. If it is over its limit, only its own part is not charged.
+//
+// A take may come from a waiter, a job that waits in schedule(). Waiters of different limiters take turns by age.
 
 import { peek } from "../../algorithms/decide.ts";
 import { waitForSlot } from "../../algorithms/leaky-bucket/arithmetic.ts";
@@ -13,10 +15,10 @@ import { ownCopy } from "../../policy/counted-key.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { Part, TakeCommand, TakeWaiter } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { isShared, permitName } from "./tables/key-space.ts";
 import type { KeySteps } from "./key-steps.ts";
-import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 import { affectsSiblings, shareDenials } from "./sibling-parts.ts";
+import { isShared, permitName } from "./tables/key-space.ts";
+import { type KeyLocation, stateAt } from "./tables/policy-tables.ts";
 
 /** The answer for one part. For speed, the three phases of a take fill in this one object instead of copying it. */
 export interface TakeAnswer extends PartAnswer {
@@ -89,7 +91,7 @@ function decideParts(
   }
   const verdict = answers.some(deniesTake) ? "denied" : "allowed";
 
-  // This only spreads a denial within its own policy, so the verdict stands.
+  // Shadow mode and `blockFor` spread a denial to the other parts of its policy and key. That leaves the verdict as is.
   if (answers.some(affectsSiblings)) shareDenials(steps, answers, now);
   return verdict;
 }
@@ -144,7 +146,7 @@ function applyVerdict(
   updateSlot(answer, isTaken && changesCounts(command, part));
 }
 
-/** A waiter is a job in schedule(). If it is denied, it keeps its turn against the waiters of other limiters. */
+/** A waiter that is denied keeps its turn against the waiters of other limiters. */
 function updateWaiter(
   { waiters }: KeySteps,
   waiter: TakeWaiter,
@@ -167,6 +169,7 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   const { policy, key, cost } = part;
   const refunds = receiptUs > 0 ? steps.ledgers.keepRefunds(part, receiptUs, now) : undefined;
 
+  // A permit is a share of a concurrency limit. Its id is "" if the take asks for none.
   answer.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
   let storedPermit = "";
   if (answer.holdsPermit) {
@@ -182,6 +185,7 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
     const { ttlUs } = record;
     const hold = { at: latestStart(policy.limits, state), ends: now + ttlUs, ttlUs, held: cost };
+    // A new hold must count even if the key was reset in the same microsecond.
     const afterAnyReset = Number.POSITIVE_INFINITY;
     steps.ledgers.changeHold(part, hold, afterAnyReset, now);
     answer.receipt = { ...answer.receipt, holdAt: hold.at };
@@ -189,7 +193,7 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   location.table.recountBytes(location.slot);
 }
 
-/** Without a permit, a concurrency limit must have room, but counts nothing. */
+/** Whether taking the part writes anything. A concurrency limit counts only a take that asks for a permit. */
 function changesCounts({ permit = "" }: TakeCommand, { policy, cost }: Part): boolean {
   return cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
 }

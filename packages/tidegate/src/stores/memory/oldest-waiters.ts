@@ -46,11 +46,13 @@ export class OldestWaiters {
     const oldest = this.#find(part, now);
     if (oldest === undefined || oldest.id === id) return 0;
 
-    const isClearlyOlder = oldest.since + oldest.headStartUs < now - waitedUs;
+    const ownSince = now - waitedUs;
+    const isClearlyOlder = oldest.since + oldest.headStartUs < ownSince;
     if (!isClearlyOlder) return 0;
 
-    const itsNextTryAt = oldest.expiresAt - LATE_US;
-    return Math.min(Math.max(itsNextTryAt - now, MIN_YIELD_US), MAX_YIELD_US);
+    // Yield until the older waiter has had its next try.
+    const nextTryAt = oldest.expiresAt - LATE_US;
+    return Math.min(Math.max(nextTryAt - now, MIN_YIELD_US), MAX_YIELD_US);
   }
 
   /** Whether another limiter has a waiter for the part that is at least as old. */
@@ -59,7 +61,7 @@ export class OldestWaiters {
     return oldest !== undefined && oldest.id !== id && oldest.since <= now - waitedUs;
   }
 
-  /** Records a denied waiter, unless another limiter has an older one. With a `keepUs` of 0, it only yields. */
+  /** Records a denied waiter, unless another limiter has an older one. A part with a `keepUs` of 0 claims no turn. */
   add(waiter: TakeWaiter, part: Part, now: number): void {
     if (part.keepUs === undefined || part.keepUs === 0) return;
     if (this.isBehind(waiter, part, now)) return;

@@ -15,7 +15,7 @@ import { recordName } from "./records.ts";
 export type RecordStatus = "allowed" | "denied" | "settled" | "undone";
 
 interface RequestIdentity {
-  /** From identifyRequest(). A retry must have the same. */
+  /** The costs and further keys of the request as a string, from identifyRequest(). A retry must have the same. */
   readonly asked: string;
   readonly parts: readonly Pick<Part, "policy" | "key">[];
 }
@@ -43,8 +43,9 @@ const PART_BYTES = 120;
 /** If a request brings its own limits, their policy may exist for one record alone. Its size grows with `choice`. */
 const BYTES_PER_CHOICE_CHARACTER = 20;
 
-/** Returns the name of the record under an id, from the first part of its request. All units of a policy share it. */
+/** Returns the name of the record under an id, from the first part of its request. */
 export function nameOfRecord({ policy, key }: Part, id: string): string {
+  // A policy may count several units, such as requests and tokens. All of them share the record.
   return recordName(withoutUnit(policy.name), key, id);
 }
 

@@ -16,7 +16,7 @@ export interface StoredRecord<Value> extends Linked<Value> {
 
 export interface RecordBounds {
   readonly maxBytes: number;
-  /** If false, expired records stay until their room is needed. */
+  /** Whether new records remove expired ones. Otherwise those stay until their room is needed. */
   readonly sweeps: boolean;
 }
 
@@ -70,6 +70,7 @@ export class Records<Value extends StoredRecord<Value>> {
     const { bytes } = value;
     this.#makeRoom(bytes, now);
     this.#byAge.insertAfter(this.#byAge.last, value);
+    // A record that is only renewed is in the map already.
     if (previous !== value) this.#byName.set(value.name, value);
     this.#bytes += bytes;
   }

@@ -30,7 +30,8 @@ function resetOneLimit(steps: KeySteps, command: ResetCommand, index: number, no
   if (location === undefined) return;
 
   const keyState = stateAt(location, now);
-  const clear = command.previous ? clearEverything : clearCurrentPeriod;
+  const { previous: clearsPreviousTotal } = command;
+  const clear = clearsPreviousTotal ? clearEverything : clearCurrentPeriod;
   clear(policy.limits[index]!, stateOfLimit(policy.limits, keyState, index));
 
   advanceState(policy, keyState);
@@ -51,7 +52,8 @@ function resetAllLimits(steps: KeySteps, command: ResetCommand, now: number): vo
 
   // Units taken before the reset must not be given back after it. So remember it for as long as a reservation can last.
   const ledger = { ...steps.ledgers.open(part, now), resetAt: now, holds: [], tallies: [] };
-  steps.ledgers.keep(ledger, 1_000 * MAX_RECORD_MS, now);
+  const maxReservationUs = 1_000 * MAX_RECORD_MS;
+  steps.ledgers.keep(ledger, maxReservationUs, now);
 }
 
 /** Clears a copy of a key's state except for its previous totals. Returns undefined if it has none. */

@@ -9,7 +9,7 @@ import { type Decision, denialTtlUs } from "../../decisions/decision.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import { buildOutcome, buildUntakenOutcome } from "../build-outcome.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { limitsOf, reusedId } from "../request-identity.ts";
+import { identifyLimits, reusedId } from "../request-identity.ts";
 import type { KeyPermits } from "./key-permits.ts";
 import type { KeySteps } from "./key-steps.ts";
 import { nameOfRecord, RecordedAnswer, type RequestToRecord } from "./recorded-answers.ts";
@@ -59,32 +59,40 @@ export class Retries {
     now: number,
   ): Outcome {
     const recorded = earlier.parts(parts[0]!.key);
-    const permitParts = parts.filter(
+    const partsWithPermit = parts.filter(
       ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
     );
 
-    // The search converts each key to its limits. Redis searches all keys, so we must not stop at the first loss.
+    // A search converts its key to the present limits. Redis searches all keys, so we go on after a missing permit.
     const permits =
       permitId === undefined
         ? []
-        : permitParts.map((part) => this.#permits.find(part, permitId, now));
-    const isRevoked = earlier.status === "undone" || permits.includes(undefined);
+        : partsWithPermit.map((part) => this.#permits.find(part, permitId, now));
+    const hasLostPermit = permits.includes(undefined);
+    const isRevoked = earlier.status === "undone" || hasLostPermit;
     if (isRevoked) {
-      return { ...this.#describeAnew(earlier, parts, { isAllowed: false }, now), held: undefined };
+      return {
+        ...this.#answerWithPresentNumbers(earlier, parts, { isAllowed: false }, now),
+        held: undefined,
+      };
     }
 
-    const permit = this.#permits.findFirstToEnd(permitParts, permitId, now);
-    if (limitsOf(recorded) !== limitsOf(parts)) {
+    const permit = this.#permits.findFirstToEnd(partsWithPermit, permitId, now);
+    const haveLimitsChanged = identifyLimits(recorded) !== identifyLimits(parts);
+    if (haveLimitsChanged) {
       const isAllowed = earlier.status !== "denied";
-      return { ...this.#describeAnew(earlier, parts, { isAllowed }, now), held: permit };
+      return {
+        ...this.#answerWithPresentNumbers(earlier, parts, { isAllowed }, now),
+        held: permit,
+      };
     }
 
     const answers = recorded.map(({ answer }) => answer);
     return { ...buildOutcome(parts, answers, earlier.at, "local"), held: permit };
   }
 
-  /** Answers with the present numbers of the keys. A denial lasts until its record ends, even if there is room now. */
-  #describeAnew(
+  /** A denial lasts until its record ends, even if there is room now. */
+  #answerWithPresentNumbers(
     earlier: RecordedAnswer,
     parts: readonly Part[],
     { isAllowed }: { isAllowed: boolean },

@@ -8,8 +8,8 @@ import { groupBy } from "../../platform/es2024.ts";
 import { nameOfKey } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import { recordDenial } from "./certain-excess.ts";
-import { isShared } from "./tables/key-space.ts";
 import type { KeySteps } from "./key-steps.ts";
+import { isShared } from "./tables/key-space.ts";
 import type { KeyLocation } from "./tables/policy-tables.ts";
 
 /** A part whose wait is known, and that has not been charged yet. All times are in microseconds. */
@@ -48,7 +48,10 @@ export function shareDenials(steps: KeySteps, parts: readonly DecidedPart[], now
   }
 }
 
-/** Blocks the siblings if one of them has certainly exceeded a limit. Returns those that it has blocked. */
+/**
+ * Blocks the siblings if one of them has certainly exceeded a limit: its denial rests on no estimate, such as that of
+ * an open reservation. Returns those that it has blocked.
+ */
 function blockOnCertainExcess(
   steps: KeySteps,
   siblings: readonly DecidedPart[],

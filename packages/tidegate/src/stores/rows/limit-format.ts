@@ -19,6 +19,7 @@ import { impliedIdOf, storedIdOf } from "../../algorithms/state/stored-rules.ts"
 import { memoize } from "../../platform/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 
+/** Marks a limit that a request brought itself, as opposed to one from its policy. */
 const OWN_RULE = "~";
 
 export const writeLimits = memoize((limits: readonly CompiledLimit[]): string => {

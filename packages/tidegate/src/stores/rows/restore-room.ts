@@ -12,14 +12,14 @@ interface Candidate {
 }
 
 export class RestoreRoom {
-  readonly #keys: KeySpace;
+  readonly #space: KeySpace;
   /** In a full store, new keys share counts. Those come on top of the memory bound, so they must not take room here. */
   #sharedBytes = 0;
   /** The keys that we have yet to try. They are listed only once the store's own eviction leaves no room. */
   #candidates: Candidate[] | undefined;
 
-  constructor(keys: KeySpace) {
-    this.#keys = keys;
+  constructor(space: KeySpace) {
+    this.#space = space;
   }
 
   /** Returns whether there is now room for the key. */
@@ -31,22 +31,22 @@ export class RestoreRoom {
     }
 
     // The store's own eviction is cheap, and usually suffices.
-    this.#keys.trim(policy, [], now);
-    while (this.#keys.freeBytes + this.#sharedBytes <= 0) {
+    this.#space.trim(policy, [], now);
+    while (this.#space.freeBytes + this.#sharedBytes <= 0) {
       this.#candidates ??= this.#listCandidates();
       const candidate = this.#candidates.pop();
       // We have tried every key. The store has the last word: it sweeps expired keys, or reports that it is full.
-      if (candidate === undefined) return this.#keys.makeRoom(policy, now);
+      if (candidate === undefined) return this.#space.makeRoom(policy, now);
       evictUnlessLimited(candidate, now);
     }
 
     // The key that gets this room may have to make way for a later one.
-    this.#candidates?.push({ table: this.#keys.tableOf(policy), key });
+    this.#candidates?.push({ table: this.#space.tableOf(policy), key });
     return true;
   }
 
   #listCandidates(): Candidate[] {
-    return [...this.#keys.tables()].flatMap(({ table }) =>
+    return [...this.#space.tables()].flatMap(({ table }) =>
       table.keys.filter((key) => typeof key === "string").map((key) => ({ table, key })),
     );
   }

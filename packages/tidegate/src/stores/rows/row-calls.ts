@@ -26,8 +26,8 @@ export type RowCall =
 /** The value that the store's method returns, or the error that it throws. */
 export type RowResult = { readonly value: unknown } | { readonly error: unknown };
 
-/** A row of the database, and what it holds. A "plain" row is no page: its call writes the text itself. */
-export type CallRow =
+/** A row that a call uses, and what it holds. The "plain" rows are those of pings and nodes, which are no pages. */
+export type UsedRow =
   | { readonly kind: "key" | "waiter"; readonly name: string; readonly part: Part }
   | { readonly kind: "record"; readonly name: string; readonly location: RecordLocation }
   | { readonly kind: "plain"; readonly name: string };
@@ -36,7 +36,7 @@ export const PING_ROW = "ping";
 export const MARK_PREFIX = "m:";
 
 const NOT_PRINTABLE_ASCII = /[^ -~]/g;
-/** The same, or a backslash. In a name, an escape would otherwise be equal to a key that only looks like one. */
+/** The same, or a backslash. Otherwise the key "é" and a key with the text of its escape would share a row. */
 const NOT_SAFE_IN_NAME = /[^ -[\]-~]/g;
 
 export function toRowCall(operation: Operation, { policy, key, cost }: Part): RowCall {
@@ -54,20 +54,20 @@ export function rowsToLock(call: RowCall): string[] {
 }
 
 /** Returns the rows that a call uses. An announcement also reads all other NODE_ROWS. */
-export function listRows(call: RowCall): CallRow[] {
+export function listRows(call: RowCall): UsedRow[] {
   if (call.kind === "ping") return [{ kind: "plain", name: PING_ROW }];
   if (call.kind === "announce") return [{ kind: "plain", name: rowOfNode(call.limiter) }];
   if (call.kind === "decide") return rowsOfPart(call.part);
 
-  const recordRows = listRecords(call).map((location): CallRow => {
+  const recordRows = listRecords(call).map((location): UsedRow => {
     const name = escapeName(`r:${nameOfRecord(location.first, location.id)}`);
     return { kind: "record", name, location };
   });
   return [...partsOf(call).flatMap(rowsOfPart), ...recordRows];
 }
 
-function rowsOfPart(part: Part): CallRow[] {
-  const keyRow: CallRow = {
+function rowsOfPart(part: Part): UsedRow[] {
+  const keyRow: UsedRow = {
     kind: "key",
     name: escapeName(`k:${part.policy.name}:${part.key}`),
     part,
@@ -77,7 +77,7 @@ function rowsOfPart(part: Part): CallRow[] {
   return [keyRow, { kind: "waiter", name: escapeName(`w:${nameOfWaiter(part)}`), part }];
 }
 
-/** Whether the row with this name holds a page. */
+/** Whether a row holds a page. Any unknown name counts as one. */
 export function isPageRow(name: string): boolean {
   return name !== PING_ROW && !NODE_ROWS.includes(name) && !name.startsWith(MARK_PREFIX);
 }

@@ -1,6 +1,9 @@
 // Turns the rows of saved-row.ts into text, and back. Rows are stored in pages. A page is one line of JSON, with arrays
 // in place of objects, because a database stores one for each key. No other file knows the positions in these arrays.
 //
+// A key's ledger is its data besides the counts. A record is the answer under a request id. A piece is a section of a
+// long log or list of permits, which gets a page of its own.
+//
 // For example, this page has the key "ann" of the policy "api", with the numbers of one fixed window:
 //
 //   [3, ["fixed-window fw,3600000000 100"], [["k", "api", "ann", 0, [1767225600000000, 7]]], 0]
@@ -8,8 +11,8 @@
 import type { Refunds } from "../../algorithms/state/refunds.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { LedgerData } from "../memory/key-ledgers.ts";
-import type { CountName } from "../memory/tables/key-table.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
+import type { CountName } from "../memory/tables/key-table.ts";
 import { readLimits, writeLimits } from "./limit-format.ts";
 import type {
   EntryList,
@@ -71,8 +74,10 @@ type EncodedState = [
   metadata?: EncodedMetadata,
 ];
 
-/** By limit: a log, permits, a range of pieces, or nothing. */
-type EncodedEntries = (number[] | EncodedPermit[] | { from: number; to: number } | null)[] | null;
+/** By limit: its list, or null if it has only numbers. The lists have no tags, as their shapes tell them apart. */
+type EncodedEntries = (EncodedLog | EncodedPermit[] | EncodedPieceRange | null)[] | null;
+type EncodedLog = number[];
+type EncodedPieceRange = { from: number; to: number };
 type EncodedPermit = [id: string, units: number, expiresAt: number];
 
 type EncodedMetadata = [
@@ -282,11 +287,12 @@ function decodeEntries(entries: EncodedEntries): SavedEntries | undefined {
   });
 }
 
-/** Even an empty log has one number, its `movedUs`. */
-function isLog(list: number[] | EncodedPermit[]): list is number[] {
+/** An empty array must be permits, because even an empty log begins with a number. */
+function isLog(list: EncodedLog | EncodedPermit[]): list is EncodedLog {
   return typeof list[0] === "number";
 }
 
+/** A log in a key's row is plain JSON. A piece is long, so its numbers are packed. */
 function encodePiece(list: EntryList): string | EncodedPermit[] {
   if (list.kind === "log") return packNumbers(new Float64Array(list.numbers));
   return list.permits.map(encodePermit);

@@ -7,10 +7,10 @@ import type { State } from "../../algorithms/state/state.ts";
 import { encodeRules } from "../../algorithms/state/stored-rules.ts";
 import { getOrCreate } from "../../platform/collections.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { type CountName, type KeyTable, NO_SLOT } from "../memory/tables/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import { RecordedAnswer, type RecordedPart } from "../memory/recorded-answers.ts";
 import { splitRecordName } from "../memory/records.ts";
+import { type CountName, type KeyTable, NO_SLOT } from "../memory/tables/key-table.ts";
 import { readPart } from "../part-answer.ts";
 import { storedPolicy } from "./limit-format.ts";
 import { RestoreRoom } from "./restore-room.ts";
@@ -27,6 +27,7 @@ import type {
 } from "./saved-row.ts";
 import { restoreState } from "./saved-state.ts";
 
+/** A constant, so that the hot path allocates nothing for it. */
 const NEW_KEY = { isNew: true };
 
 /** Reads pages in the order in which they were written. */
@@ -115,29 +116,29 @@ export class RowReader {
     const table = this.#memory.keys.tableOf(policy);
     const slotHints = this.#growSlotHints(table, slotSteps);
 
-    let writerSlot = 0;
+    let savedSlot = 0;
     for (let index = 0; index < keys.length; index += 1) {
       const key = keys[index]!;
       // The row has each slot as its distance from the one before.
-      writerSlot += slotSteps[index]!;
-      const knownSlot = table.findAt(key, slotHints[writerSlot] ?? NO_SLOT);
+      savedSlot += slotSteps[index]!;
+      const knownSlot = table.findAt(key, slotHints[savedSlot] ?? NO_SLOT);
       const state = { numbers, at: index * policy.width, now, entries: undefined, index: 0 };
 
       const slot =
         knownSlot === undefined
           ? this.#addPlainKey(policy, key, state)
           : replacePlainKey(table, knownSlot, policy, state);
-      if (slot !== undefined) slotHints[writerSlot] = slot;
+      if (slot !== undefined) slotHints[savedSlot] = slot;
     }
   }
 
   /** Adds a key that its table does not have. Returns its slot, or undefined if there is no room. */
   #addPlainKey(policy: Policy, key: CountName, state: State): number | undefined {
-    const { keys } = this.#memory;
+    const space = this.#memory.keys;
     // After a change of limits, the key may be in the policy's table for another size of state. It then keeps its room.
-    const wasElsewhere = keys.hasWidths ? this.#removeKey(policy, key) : false;
-    const hasRoom = wasElsewhere ? true : this.#room.makeRoom(policy, key, state.now, NEW_KEY);
-    return hasRoom ? keys.tableOf(policy).insert(key, policy.limits, state) : undefined;
+    const wasElsewhere = space.hasSeveralWidths && this.#removeKey(policy, key);
+    const hasRoom = wasElsewhere || this.#room.makeRoom(policy, key, state.now, NEW_KEY);
+    return hasRoom ? space.tableOf(policy).insert(key, policy.limits, state) : undefined;
   }
 
   /** Returns whether the store had the key. */

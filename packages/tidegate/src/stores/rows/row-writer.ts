@@ -5,12 +5,12 @@ import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type State, widthOf } from "../../algorithms/state/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { type LedgerData, nameOfLedger } from "../memory/key-ledgers.ts";
-import { ANY_TIME, type CountName, type KeyTable } from "../memory/tables/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import type { WaiterData } from "../memory/oldest-waiters.ts";
-import type { KeyLocation } from "../memory/tables/policy-tables.ts";
 import { nameOfRecord, type RecordedAnswer } from "../memory/recorded-answers.ts";
 import { splitRecordName } from "../memory/records.ts";
+import { ANY_TIME, type CountName, type KeyTable } from "../memory/tables/key-table.ts";
+import type { KeyLocation } from "../memory/tables/policy-tables.ts";
 import { writePart } from "../part-answer.ts";
 import type { RecordLocation } from "./command-records.ts";
 import type { PiecePages } from "./piece-pages.ts";
@@ -18,7 +18,7 @@ import { encodePage } from "./row-format.ts";
 import type { Limits, SavedPart, SavedRow } from "./saved-row.ts";
 import { appendNumbers, countEntries, saveState } from "./saved-state.ts";
 
-/** The relative work of writing each kind of data. */
+/** The relative work of writing each kind of data. A page is full when its sum reaches `fullPage`. */
 const WEIGHT = {
   fullPage: 2_000,
   row: 4,
@@ -67,17 +67,18 @@ export class RowWriter {
 
   /** Adds the state of a key, or its absence. If the store was full, also adds the count that the key may share. */
   addKey(policy: Policy, key: string): void {
-    const { keys } = this.#memory;
-    const location = keys.findAsStored(policy, key);
+    const space = this.#memory.keys;
+    const location = space.findAsStored(policy, key);
     if (location === undefined) {
       this.#add({ kind: "key", policy: policy.name, key, state: undefined });
     } else {
       this.#addState(policy.name, key, location);
     }
 
-    if (keys.hashSeed === undefined) return;
-    const sharedName = keys.sharedName(key);
-    const shared = keys.findAsStored(policy, sharedName);
+    // The seed is chosen when the store first looks for a shared count.
+    if (space.hashSeed === undefined) return;
+    const sharedName = space.sharedName(key);
+    const shared = space.findAsStored(policy, sharedName);
     if (shared !== undefined) this.#addState(policy.name, sharedName, shared);
   }
 
@@ -103,10 +104,7 @@ export class RowWriter {
         plain = { width: widthOf(limits), keys: [], numbers: [], slotSteps: [], lastSlot: 0 };
         plainByLimits.set(limits, plain);
       }
-      plain.keys.push(key);
-      plain.slotSteps.push(slot - plain.lastSlot);
-      plain.lastSlot = slot;
-      appendNumbers(plain.numbers, state, plain.width);
+      appendPlainKey(plain, key, slot, state);
       this.#weight += WEIGHT.plainNumber * plain.width;
     }
 
@@ -177,6 +175,13 @@ export class RowWriter {
     const saved = saveState(table.limitsOf(slot), state, this.#pieces);
     this.#add({ kind: "key", policy, key, state: saved }, weightOfKey(state));
   }
+}
+
+function appendPlainKey(plain: PlainKeys, key: CountName, slot: number, state: State): void {
+  plain.keys.push(key);
+  plain.slotSteps.push(slot - plain.lastSlot);
+  plain.lastSlot = slot;
+  appendNumbers(plain.numbers, state, plain.width);
 }
 
 function weightOfKey(state: State): number {

@@ -6,9 +6,9 @@ import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { LedgerData } from "../memory/key-ledgers.ts";
-import type { CountName } from "../memory/tables/key-table.ts";
 import type { WaiterData } from "../memory/oldest-waiters.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
+import type { CountName } from "../memory/tables/key-table.ts";
 
 export type Limits = readonly CompiledLimit[];
 
@@ -35,7 +35,7 @@ export interface SavedState {
 export type SavedEntries = readonly (EntryList | PieceRange | undefined)[];
 
 export type EntryList =
-  /** A sliding log: its `movedUs`, and then the time and the units of each entry. */
+  /** A sliding log: how far steps of the clock have moved it (`movedUs`), then the time and units of each entry. */
   | { readonly kind: "log"; readonly numbers: readonly number[] }
   | { readonly kind: "permits"; readonly permits: readonly SavedPermit[] };
 
@@ -101,12 +101,14 @@ export interface RecordRow {
   readonly record: SavedRecord | undefined;
 }
 
-/** RecordedAnswer describes the fields. */
+/** All times are in microseconds. */
 export interface SavedRecord {
   readonly status: RecordStatus;
+  /** When the request was answered. */
   readonly at: number;
   readonly ttlUs: number;
   readonly expiresAt: number;
+  /** Identifies the request, so that an id that is reused for another one can be rejected. */
   readonly asked: string;
   readonly parts: readonly SavedPart[];
 }
@@ -115,7 +117,7 @@ export interface SavedPart {
   readonly policy: Pick<Policy, "name" | "limits" | "identity" | "choice">;
   readonly key: string;
   readonly cost: number;
-  /** From writePart(). */
+  /** The answer, packed into numbers by writePart(). */
   readonly answer: readonly number[];
 }
 
@@ -128,8 +130,8 @@ export interface WaiterRow {
 /** The numbers that belong to a whole store. */
 export interface StoreRow {
   readonly kind: "store";
-  /** See KeySpace. Undefined unless the store was full. */
+  /** Of the hash by which keys without room choose a shared count. Undefined unless the store was full. */
   readonly hashSeed: number | undefined;
-  /** See KeyLedgers. 0 unless the wall clock was changed. */
+  /** The sum of refunds with which a new ledger starts. 0 unless the wall clock was changed. */
   readonly initialRefundsUs: number;
 }

@@ -1,6 +1,7 @@
 // Converts the state of one key between its form in memory and its form in a saved row. A state has numbers, and may
 // have entries (a log or permits, by limit) and metadata. The metadata includes the inactive counts: those of limits
-// that are no longer in force, each with its own numbers and entries.
+// that are no longer in force, each with its own numbers and entries. A long list of entries may be saved in
+// pieces, apart from its key; see piece-pages.ts.
 
 import { type CompiledLimit, createEntries } from "../../algorithms/dispatch.ts";
 import { EntryLog } from "../../algorithms/state/entry-log.ts";
@@ -93,8 +94,8 @@ export function countEntries(entriesByLimit: KeyEntries | undefined): number {
 
   let count = 0;
   for (const entries of entriesByLimit) {
-    if (entries !== undefined)
-      count += entries instanceof EntryLog ? entries.size : entries.held.size;
+    if (entries === undefined) continue;
+    count += entries instanceof EntryLog ? entries.size : entries.held.size;
   }
   return count;
 }

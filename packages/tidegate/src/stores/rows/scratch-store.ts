@@ -2,8 +2,8 @@
 // the time of a single check in SQLite, so the last one is emptied and used again. A batch runs synchronously, so the
 // process needs only one.
 
-import { FIRST_SLOT } from "../memory/tables/key-table.ts";
 import { InMemory } from "../memory/memory-store.ts";
+import { FIRST_SLOT } from "../memory/tables/key-table.ts";
 
 /** The highest bound that a memory store accepts. A batch stays far below it, so no key is evicted. */
 const MAX_BYTES = 2 ** 29;

@@ -9,9 +9,9 @@ import type { Policy } from "../../policy/policy.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
 import { partsOf } from "../../ports/parts.ts";
 import type { Command } from "../../ports/store.ts";
-import type { KeyTable } from "../memory/tables/key-table.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import type { Records, StoredRecord } from "../memory/records.ts";
+import type { KeyTable } from "../memory/tables/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/tables/slot-flags.ts";
 import { ChangedNames } from "./changed-names.ts";
 import { ChangedSlots } from "./changed-slots.ts";
@@ -19,9 +19,9 @@ import { listRecords } from "./command-records.ts";
 import { PiecePages } from "./piece-pages.ts";
 import { RowWriter } from "./row-writer.ts";
 
-/** Ledgers and the records of request ids are always saved. */
+/** The records of request ids and the ledgers, which have a key's data besides its counts, are always saved. */
 interface SaverOptions {
-  /** False for gossip, which saves the keys in its own format. */
+  /** Whether to save the keys too. Gossip saves them in its own format instead. */
   readonly savesKeys: boolean;
   /** Whether a snapshot includes expired data. Tests that compare stores need that. */
   readonly savesExpired: boolean;
@@ -31,6 +31,8 @@ type Pages = Generator<string, void>;
 
 /** If more changes wait to be saved, as with a full disk, they are forgotten, and only a snapshot can save them. */
 const MAX_CHANGES = 500_000;
+/** Includes the expired records that are skipped. They fill no page, but to skip them takes time too. */
+const MAX_RECORDS_PER_PAGE = CHUNK_SLOTS;
 
 /**
  * The owner marks each key that a call changes. `changes` returns the present rows of the marked keys, and `snapshot`
@@ -152,7 +154,7 @@ export class StoreSaver {
 
   /** Returns pages that replace all earlier ones, together with the changes() from the first page on. */
   *snapshot(): Pages {
-    const { keys, commands } = this.#memory;
+    const { keys: space, commands } = this.#memory;
     const writer = this.#writer;
     const now = this.#memory.now();
     this.#hasForgottenChanges = false;
@@ -160,7 +162,7 @@ export class StoreSaver {
 
     writer.addStoreRow();
     if (this.#options.savesKeys) {
-      for (const { name: policy, table } of keys.tables()) {
+      for (const { name: policy, table } of space.tables()) {
         yield* this.#writeSlots({ policy, table, shrinks: table.shrinks }, this.#slotsInUse(table));
       }
     }
@@ -218,8 +220,7 @@ export class StoreSaver {
       left -= 1;
 
       if (this.#options.savesExpired || now < record.expiresAt) add(record);
-      // Expired records fill no page, but to skip many of them takes time too.
-      if (this.#writer.isFull || left % CHUNK_SLOTS === 0) yield* this.#takePages();
+      if (this.#writer.isFull || left % MAX_RECORDS_PER_PAGE === 0) yield* this.#takePages();
     }
   }
 

@@ -13,7 +13,7 @@ import { hasCaller } from "./lock-contention.ts";
 
 export interface QueuedCall {
   readonly call: RowCall;
-  /** When it was queued, on the steady clock. */
+  /** When it was queued, in microseconds on the steady clock. */
   readonly since: number;
   resolve(value: never): void;
   reject(error: unknown): void;
@@ -22,7 +22,7 @@ export interface QueuedCall {
 export interface SentBatch {
   readonly batch: RowBatch;
   readonly calls: readonly QueuedCall[];
-  /** Whether calls had to stay in the queue. */
+  /** Whether the batch was too small for all calls, so that some had to stay in the queue. */
   readonly isFull: boolean;
   readonly startedAt: number;
 }
@@ -100,7 +100,8 @@ export class BatchQueue {
 
   /** Rejects the calls that have no time for another transaction like the last one, and returns the others. */
   #handBackLate(calls: readonly QueuedCall[], startedAt: number, upSince: number): QueuedCall[] {
-    if (calls.some(({ call }) => hasCaller(call))) this.#busyAnswers += 1;
+    const leavesCallersWaiting = calls.some(({ call }) => hasCaller(call));
+    if (leavesCallersWaiting) this.#busyAnswers += 1;
 
     const now = this.#clock.steady();
     const msSince = (instant: number) => (now - Math.max(instant, upSince)) / 1_000;

@@ -6,7 +6,7 @@ import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import type { RowBatch, RowChange } from "../rows/row-batch.ts";
 import { DataMark } from "./data-mark.ts";
-import { type Durability, mustOutlastCrash } from "./durability.ts";
+import { type DurabilityWarnings, mustOutlastCrash } from "./durability.ts";
 import type { LockContention } from "./lock-contention.ts";
 import {
   type RowDatabase,
@@ -44,14 +44,14 @@ interface Attempt extends RowsToWrite {
 export class BatchTransactions {
   readonly #database: RowDatabase;
   readonly #contention: LockContention;
-  readonly #durability: Durability;
+  readonly #warnings: DurabilityWarnings;
   readonly #mark = new DataMark();
   #sweepProgress: SweepProgress = { sweptAt: 0, newRows: 0 };
 
-  constructor(database: RowDatabase, contention: LockContention, durability: Durability) {
+  constructor(database: RowDatabase, contention: LockContention, warnings: DurabilityWarnings) {
     this.#database = database;
     this.#contention = contention;
-    this.#durability = durability;
+    this.#warnings = warnings;
   }
 
   /**
@@ -73,10 +73,10 @@ export class BatchTransactions {
     let lastAttempt: Attempt | undefined;
     const transaction: RowTransaction = {
       names: [...batch.names, ...markRows],
-      locked: [...written, ...markRows],
+      toLock: [...written, ...markRows],
       awaited: written.filter((name) => this.#contention.isAwaited(name)),
       ageMs: waitingSince === undefined ? 0 : this.#contention.ageMs(waitingSince, startedAt),
-      // If a crash could lose a mark, it would raise the alarm although all quotas are intact.
+      // A mark must survive a crash, or its loss would cause a warning although all quotas are intact.
       isDurable: hasDurableCall || isMarkDue,
       isOver: false,
       work: (read) => {
@@ -89,11 +89,14 @@ export class BatchTransactions {
     if (committed !== undefined) await withTimeLimit(transaction, committed);
 
     if (lastAttempt !== undefined) this.#confirm(lastAttempt, startedAt);
-    this.#durability.warnIfNotPersistent();
+    this.#warnings.warnIfNotPersistent();
     return lastAttempt?.results ?? [];
   }
 
-  /** Runs the calls. Locks and lost data are noted at once, as they are facts even if this attempt is rolled back. */
+  /**
+   * Runs the calls on the rows that were read. Rows that another node has locked are skipped. Such locks and lost data
+   * are noted at once, as they are facts even if this attempt is rolled back.
+   */
   #attempt(
     batch: RowBatch,
     read: RowsRead,
@@ -119,7 +122,7 @@ export class BatchTransactions {
 
     if (this.#mark.isLost(stored, now)) {
       this.#mark.forget();
-      this.#durability.warnOfLoss();
+      this.#warnings.warnOfLoss();
     }
     // A transaction without changes stays read-only.
     return changes.length > 0 ? this.#mark.next(stored, now) : undefined;
@@ -132,6 +135,7 @@ export class BatchTransactions {
   }
 }
 
+/** Returns how many expired rows this attempt may delete, and the progress that holds if it is committed. */
 function planSweep(
   { sweptAt, newRows: earlierRows }: SweepProgress,
   changes: readonly RowChange[],

@@ -10,13 +10,14 @@ import { MARK_PREFIX } from "../rows/row-calls.ts";
 const INTERVAL_US = 10_000;
 /** The same for commits that would not otherwise wait for the disk. A mark makes them wait, so it is rarer. */
 const NON_DURABLE_INTERVAL_US = 1_000_000;
+const SECOND_US = 1_000_000;
 const DAY_S = 86_400;
 
 export class DataMark {
   /** The name of the row. */
   readonly name = MARK_PREFIX + createSystemId();
   #committed: RowChange | undefined;
-  /** On the steady clock of this process. */
+  /** In microseconds, on the steady clock of this process. */
   #committedAt = Number.NEGATIVE_INFINITY;
 
   /** Whether a transaction that starts at this instant of the steady clock should check and raise the mark. */
@@ -25,10 +26,10 @@ export class DataMark {
     return startedAt - this.#committedAt >= intervalUs;
   }
 
-  /** Whether the rows lack the last committed mark, although it has not expired at the database's time `now`. */
-  isLost(stored: StoredRows, now: number): boolean {
+  /** Whether the rows lack the last committed mark, although it has not expired. */
+  isLost(stored: StoredRows, databaseNowUs: number): boolean {
     const last = this.#committed;
-    if (last === undefined || now / 1_000_000 >= last.expires) return false;
+    if (last === undefined || databaseNowUs / SECOND_US >= last.expires) return false;
 
     // A higher number is no loss: it is from a commit whose answer did not reach us.
     return this.#storedNumber(stored) < Number(last.text);
@@ -40,8 +41,8 @@ export class DataMark {
   }
 
   /** Returns the row for the next commit. It lasts for one to two days, so that its expiry changes only once a day. */
-  next(stored: StoredRows, now: number): RowChange {
-    const today = Math.floor(now / 1_000_000 / DAY_S);
+  next(stored: StoredRows, databaseNowUs: number): RowChange {
+    const today = Math.floor(databaseNowUs / SECOND_US / DAY_S);
     const text = `${this.#storedNumber(stored) + 1}`;
     return { name: this.name, text, expires: DAY_S * (today + 2) };
   }

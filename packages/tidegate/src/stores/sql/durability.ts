@@ -11,8 +11,11 @@ import type { RowDatabase } from "./row-database.ts";
 const DAY_US = 86_400_000_000;
 
 /**
- * False only for plain checks of short limits. Their row may also hold a block, a reservation or the quota of another
- * plan. Those are safe, because a crash returns the row to a version no older than its last durable commit.
+ * Whether the commit of a call must wait for the disk. All calls must, except plain checks and takes whose policies
+ * have only windows of less than a day, and start no blocks.
+ *
+ * Such a check may rewrite a row that also has lasting data, such as a block. That data is safe: its own commit has
+ * reached the disk, so a crash can lose only the checks that came after it.
  */
 export function mustOutlastCrash(call: RowCall): boolean {
   if (call.kind === "decide") return mayWriteLastingData(call.part);
@@ -29,7 +32,7 @@ function hasLongWindow({ limits }: Policy): boolean {
 }
 
 /** The warnings about the durability of one database. */
-export class Durability {
+export class DurabilityWarnings {
   readonly #database: RowDatabase;
   readonly #warn: (warning: Warning) => void;
   /** The name of the first policy with a window of a day or more. */
@@ -41,7 +44,8 @@ export class Durability {
     this.#warn = warn;
   }
 
-  use(policy: Policy): void {
+  /** Remembers a policy with a long quota, so that warnIfNotPersistent() can name it. */
+  notePolicy(policy: Policy): void {
     if (hasLongWindow(policy)) this.#longPolicy ??= policy.name;
   }
 

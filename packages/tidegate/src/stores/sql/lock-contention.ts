@@ -20,7 +20,10 @@ interface PostponedCall {
   readonly since: number;
 }
 
-/** All instants are on the steady clock, in microseconds. */
+/**
+ * For each batch, call isAwaited() before its transaction, reviewRun() within it, and planNextWait() after its commit.
+ * All instants are on the steady clock, in microseconds.
+ */
 export class LockContention {
   readonly #clock: SteadyClock;
   readonly #holders = new LockHolders();
@@ -34,7 +37,7 @@ export class LockContention {
     this.#clock = clock;
   }
 
-  /** It stays true for a while after the last postponed call, so that the calls behind that one get their turn too. */
+  /** Whether a caller was postponed within the last TRANSACTION_MS. The calls behind it need that time for a turn. */
   get isRecent(): boolean {
     return this.#clock.steady() - this.#lastPostponedAt < 1_000 * TRANSACTION_MS;
   }
@@ -100,6 +103,7 @@ export class LockContention {
     }
     this.#waitingSince = Math.min(this.#waitingSince, oldest.since);
 
+    // Calls were postponed. So if this batch has waited for rows, that has not helped.
     const hasWaitedInVain = this.#awaited.size > 0;
     const hasDelayedOthers = hasWaitedInVain && postponed.length < batchSize;
     const rows = hasDelayedOthers ? [] : postponed.flatMap(({ call }) => rowsToLock(call));

@@ -15,16 +15,20 @@ export class LockHolders {
 
   /**
    * Records the holders, and returns an error for each row that is stuck.
-   * @param holders the id of a transaction by row. They were read between `from` and `to`, in microseconds.
+   * @param holders the id of a transaction by row. They were read between the two instants.
    */
-  findStuck(holders: ReadonlyMap<string, string>, from: number, to: number): Map<string, Error> {
+  findStuck(
+    holders: ReadonlyMap<string, string>,
+    readFromUs: number,
+    readToUs: number,
+  ): Map<string, Error> {
     const errors = new Map<string, Error>();
     for (const [row, id] of holders) {
       // We count from the end of the first read to the start of this one, so that a slow read accuses nobody.
-      const firstSeenAt = this.#firstSeenAt.get(id) ?? to;
+      const firstSeenAt = this.#firstSeenAt.get(id) ?? readToUs;
       setNewest(this.#firstSeenAt, id, firstSeenAt, MAX_HOLDERS);
 
-      const isStuck = from - firstSeenAt >= 1_000 * TRANSACTION_MS;
+      const isStuck = readFromUs - firstSeenAt >= 1_000 * TRANSACTION_MS;
       if (isStuck) errors.set(row, createStuckError(id));
     }
     return errors;

@@ -84,11 +84,11 @@ export class PostgresDatabase implements RowDatabase {
     options: { mayWait: boolean },
   ): Promise<void> {
     const read = await this.#rows.read(session, transaction, options);
-    const work = transaction.work(read);
-    // Without locks, no transaction was begun.
-    if (transaction.locked.length === 0) return;
+    const toWrite = transaction.work(read);
+    // A read without locks has begun no transaction on the server, so there is none to end.
+    if (transaction.toLock.length === 0) return;
 
-    const statements = this.#rows.planWrites(transaction.locked, read, work);
+    const statements = this.#rows.planWrites(transaction.toLock, read, toWrite);
     if (statements.length === 0) {
       await session.run(ROLLBACK);
       return;
@@ -104,7 +104,7 @@ export class PostgresDatabase implements RowDatabase {
     { awaited }: RowTransaction,
   ): Promise<Retry> {
     const { code } = error as { code?: string };
-    const wasUnprepared = this.#prepared.recover(code);
+    const hasLostStatement = this.#prepared.recover(code);
     const isConnectionAlive = await tryRollback(session);
 
     // After a failover, our server is read-only, and a new connection may lead to the new primary.
@@ -116,7 +116,7 @@ export class PostgresDatabase implements RowDatabase {
     }
 
     // This process has paused for too long, or the server has lost our prepared statements.
-    if (code === SQL_STATE.idleInTransaction || wasUnprepared) {
+    if (code === SQL_STATE.idleInTransaction || hasLostStatement) {
       this.#commits.confirmRollback();
       return "always";
     }

@@ -2,8 +2,12 @@
 //
 // Only a row that exists can be locked. So a transaction first inserts an empty placeholder for each missing row, and
 // at its end deletes those that have stayed empty. An empty row counts as missing.
+//
+// That careful way takes nine statements. If the last transactions found all their rows present and free, the next is
+// optimistic: it locks and reads them with four, and starts over carefully if a row is missing or taken.
 
 import type { SteadyClock } from "../../ports/clock.ts";
+import { NO_ROW } from "../rows/row-batch.ts";
 import { SQL_STATE } from "./postgres-errors.ts";
 import type { PostgresSession, Statement, TextRows } from "./postgres-session.ts";
 import {
@@ -25,12 +29,13 @@ const MAX_OPTIMISTIC_READ_US = 10_000;
 
 /** The xmax of a row that no transaction has locked. */
 const NO_HOLDER = "0";
+const SQL_FALSE = "f";
 
 export class PostgresRows {
   readonly #table: PostgresTable;
   readonly #clock: SteadyClock;
-  /** Number of transactions since one has missed or skipped a row, or was slow. */
-  #smoothReads = 0;
+  /** Number of careful reads in a row that have found and locked all their rows. Any slow read resets it. */
+  #successStreak = 0;
   /** Placeholders get the expiry of a recent row. If that guess is right, their update leaves the indexes alone. */
   #likelyExpiry = 0;
 
@@ -47,11 +52,11 @@ export class PostgresRows {
   ): Promise<RowsRead> {
     const startedAt = this.#clock.steady();
     const read =
-      transaction.locked.length === 0
+      transaction.toLock.length === 0
         ? await this.#readWithoutLocks(session, transaction.names)
         : await this.#lockAndRead(session, transaction, mayWait ? transaction.awaited : []);
 
-    if (this.#clock.steady() - startedAt > MAX_OPTIMISTIC_READ_US) this.#smoothReads = 0;
+    if (this.#clock.steady() - startedAt > MAX_OPTIMISTIC_READ_US) this.#successStreak = 0;
     return read;
   }
 
@@ -63,7 +68,8 @@ export class PostgresRows {
     );
 
     // A standby rejects locks by itself, but would answer a plain read.
-    if (onlyValue(standby) !== "f") {
+    const isPrimary = onlyValue(standby) === SQL_FALSE;
+    if (!isPrimary) {
       const error = new Error("it is a read-only standby, whose counts may lag");
       throw Object.assign(error, { code: SQL_STATE.readOnly });
     }
@@ -75,20 +81,21 @@ export class PostgresRows {
     transaction: RowTransaction,
     awaited: readonly string[],
   ): Promise<RowsRead> {
-    const { names, locked, isDurable } = transaction;
-    const locksAllRows = names.length === locked.length;
-    if (!locksAllRows || this.#smoothReads < OPTIMISTIC_AFTER) {
+    const { names, toLock, isDurable } = transaction;
+    const locksAllRows = names.length === toLock.length;
+    const isOptimistic = locksAllRows && this.#successStreak >= OPTIMISTIC_AFTER;
+    if (!isOptimistic) {
       return this.#lockCarefully(session, transaction, awaited, []);
     }
 
-    // If all rows exist and are free, the statement that locks them also reads them: four statements in place of nine.
+    // The statement that locks the rows also reads them.
     const [rows, clock] = await query(
       session,
       [BEGIN, settingsFor(isDurable)],
-      [this.#table.lock(locked), READ_CLOCK],
+      [this.#table.lock(toLock), READ_CLOCK],
     );
     const read = parseRows(rows, clock, []);
-    return hasLockedAll(locked, read)
+    return hasLockedAll(toLock, read)
       ? read
       : this.#lockCarefully(session, transaction, awaited, [ROLLBACK]);
   }
@@ -99,41 +106,41 @@ export class PostgresRows {
    */
   async #lockCarefully(
     session: PostgresSession,
-    { names, locked, ageMs, isDurable }: RowTransaction,
+    { names, toLock, ageMs, isDurable }: RowTransaction,
     awaited: readonly string[],
     cleanUp: readonly Statement[],
   ): Promise<RowsRead> {
     const table = this.#table;
     const preparations = [
       ...cleanUp,
-      ...table.addMissing(locked, this.#likelyExpiry),
+      ...table.addMissing(toLock, this.#likelyExpiry),
       BEGIN,
       ...(awaited.length > 0 ? table.waitFor(awaited, ageMs) : []),
       settingsFor(isDurable),
     ];
-    const [grantedRows, rows, clock] = await query(session, preparations, [
-      table.lock(locked),
+    const [lockedRows, rows, clock] = await query(session, preparations, [
+      table.lock(toLock),
       table.read(names),
       READ_CLOCK,
     ]);
 
-    const granted = new Set(grantedRows.map(([name]) => name));
-    const skipped = locked.filter((name) => !granted.has(name));
+    const lockedNames = new Set(lockedRows.map(([name]) => name));
+    const skipped = toLock.filter((name) => !lockedNames.has(name));
     const read = parseRows(rows, clock, skipped);
-    this.#smoothReads = hasLockedAll(locked, read) ? this.#smoothReads + 1 : 0;
+    this.#successStreak = hasLockedAll(toLock, read) ? this.#successStreak + 1 : 0;
     return read;
   }
 
   /** Returns the statements that store the result of a transaction's work; none if there is nothing to commit. */
   planWrites(
-    locked: readonly string[],
+    toLock: readonly string[],
     { stored, now, skipped }: RowsRead,
     { changes, sweep }: RowsToWrite,
   ): Statement[] {
-    const written = changes.filter(({ text }) => text !== "");
+    const written = changes.filter(({ text }) => text !== NO_ROW);
     const newTexts = new Map(changes.map(({ name, text }) => [name, text]));
-    const isEmpty = (name: string) => (newTexts.get(name) ?? stored.get(name) ?? "") === "";
-    const empty = locked.filter((name) => isEmpty(name) && !skipped.has(name));
+    const isEmpty = (name: string) => (newTexts.get(name) ?? stored.get(name) ?? NO_ROW) === NO_ROW;
+    const empty = toLock.filter((name) => isEmpty(name) && !skipped.has(name));
     if (written.length === 0 && empty.length === 0) return [];
 
     this.#likelyExpiry = written[0]?.expires ?? this.#likelyExpiry;
@@ -146,8 +153,8 @@ export class PostgresRows {
   }
 }
 
-function hasLockedAll(locked: readonly string[], { stored, skipped }: RowsRead): boolean {
-  return skipped.size === 0 && locked.every((name) => stored.has(name));
+function hasLockedAll(toLock: readonly string[], { stored, skipped }: RowsRead): boolean {
+  return skipped.size === 0 && toLock.every((name) => stored.has(name));
 }
 
 function parseRows(rows: TextRows, clock: TextRows, skippedRows: readonly string[]): RowsRead {

@@ -11,15 +11,19 @@ export type Statement = readonly [sql: string, ...parameters: string[]];
 /** The rows of a statement, as text. The application's type parsers do not apply. */
 export type TextRows = string[][];
 
-/** If a login fails on the client's side, as without a password, pg leaves the socket open. */
-class ClosingClient extends pg.Client {
+/**
+ * Adds two steps to the end of pg's login:
+ * - It rejects a password that is a variable which no program has expanded, even if the server has let us in.
+ * - It closes the socket after any failure. pg leaves it open if the client gives up, as when it has no password.
+ */
+class CheckedLoginClient extends pg.Client {
   // @ts-expect-error A pool uses only this overload.
   override connect(callback: (error?: Error) => void): void {
-    super.connect((error: Error) => {
+    super.connect((loginError: Error) => {
       // By now, pg has read the password from its source: also from a function, PGPASSWORD or .pgpass.
-      if (hasPlaceholder(this.password)) {
-        error = new Error(`the password ${HAS_PLACEHOLDER}; pass the password itself`);
-      }
+      const error = hasPlaceholder(this.password)
+        ? new Error(`the password ${HAS_PLACEHOLDER}; pass the password itself`)
+        : loginError;
       if (error) this.connection.stream.destroy();
       callback(error);
     });
@@ -31,7 +35,8 @@ export function createPool(config: pg.ClientConfig): pg.Pool {
   const pool = new pg.Pool({
     fallback_application_name: "tidegate",
     ...config,
-    Client: ClosingClient as never,
+    // The cast is needed because our connect() has only one of pg's overloads.
+    Client: CheckedLoginClient as never,
     max: 1,
     min: 0,
     connectionTimeoutMillis: 2_000,

@@ -17,6 +17,7 @@ const WAIT_SHARE_OF_AGE = 0.25;
 
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
+const SECOND_US = 1_000_000;
 
 /**
  * With row_security off, a policy that would hide rows causes an error instead. With enable_seqscan off, a prepared
@@ -179,11 +180,11 @@ export class PostgresTable {
     return [`DELETE FROM ${this.#quoted} WHERE ${isOneOf(names)}`, names.join("\n")];
   }
 
-  /** Deletes up to `max` rows that have expired at `now`, which is in microseconds. */
-  sweep(max: number, now: number): Statement {
+  /** Deletes up to `max` rows that have expired. */
+  sweep(max: number, nowUs: number): Statement {
     const sql = `DELETE FROM ${this.#quoted} WHERE name = ANY(ARRAY(SELECT name FROM ${this.#quoted}
       WHERE expires < $1 ORDER BY expires LIMIT $2 FOR UPDATE SKIP LOCKED))`;
-    return [sql, `${Math.floor(now / 1_000_000)}`, `${max}`];
+    return [sql, `${Math.floor(nowUs / SECOND_US)}`, `${max}`];
   }
 }
 

@@ -22,8 +22,9 @@ export class PreparedStatements {
 
   /** Sends the SQL unless the server has it already. Returns the name to bind. */
   prepare(connection: Connection, sql: string): string {
-    // A COMMIT has the tag of its store, so a pooler's sessions would collect one statement from each process.
-    if (!this.#usesNames || sql.startsWith("COMMIT")) {
+    // Each store puts its own id into its COMMIT. With a name, a pooler's sessions would collect one from each process.
+    const isCommit = sql.startsWith("COMMIT");
+    if (!this.#usesNames || isCommit) {
       connection.parse({ name: UNNAMED, text: sql, types: [] }, true);
       return UNNAMED;
     }

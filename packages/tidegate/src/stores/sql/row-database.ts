@@ -26,7 +26,7 @@ export interface RowTransaction {
   /** The rows to read. */
   readonly names: readonly string[];
   /** Of these, the rows to lock first, whether or not they exist. A row that another transaction holds is skipped. */
-  readonly locked: readonly string[];
+  readonly toLock: readonly string[];
   /** Of the rows to lock, those that are worth a short wait, because they were skipped before. */
   readonly awaited: readonly string[];
   /** How long this node has waited for its turn; 0 if further batches wait behind this one. */

@@ -30,6 +30,7 @@ export function runWithout(
       // Another node is writing the row of pings, which shows that the database works.
       results.set(call, { value: undefined });
     }
+    // Any other blocked call gets no result, and is tried again.
   }
 
   // A denial that writes nothing needs no lock, so a flood on a limited key does not have to queue for one. A dry run

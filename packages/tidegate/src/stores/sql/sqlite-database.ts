@@ -6,6 +6,7 @@ import { DatabaseSync } from "node:sqlite";
 import { messageOf } from "../../platform/message-of.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
+import { NO_ROW } from "../rows/row-batch.ts";
 import {
   READ_ROW,
   REMOVE_ROW,
@@ -37,6 +38,7 @@ const SET_UP = `
   PRAGMA journal_size_limit = ${MAX_LOG_BYTES};
   ${SQLITE_TABLE}`;
 
+const SECOND_US = 1_000_000;
 const RETRY_MS = 1;
 /** Shortest time between two checks for deleted files. A new process needs longer to create them again. */
 const FILE_CHECK_INTERVAL_US = 1_000;
@@ -70,7 +72,7 @@ export class SqliteDatabase implements RowDatabase {
 
   /** Returns a promise only if the file is busy. */
   transact(transaction: RowTransaction): Promise<void> | undefined {
-    const result = this.#try(transaction, undefined);
+    const result = this.#tryOnce(transaction, undefined);
     return result === "finished" ? undefined : this.#retryWhileBusy(transaction, result);
   }
 
@@ -84,12 +86,12 @@ export class SqliteDatabase implements RowDatabase {
     let result: Busy | "finished" = firstResult;
     while (result !== "finished") {
       await new Promise<void>((resolve) => systemTimer.after(RETRY_MS, resolve));
-      result = this.#try(transaction, result.version);
+      result = this.#tryOnce(transaction, result.version);
     }
   }
 
   /** Runs the transaction once, and cleans up after an error. A transaction past its time limit counts as finished. */
-  #try(transaction: RowTransaction, lastVersion: Busy["version"]): Busy | "finished" {
+  #tryOnce(transaction: RowTransaction, lastVersion: Busy["version"]): Busy | "finished" {
     if (transaction.isOver) return "finished";
 
     try {
@@ -100,9 +102,9 @@ export class SqliteDatabase implements RowDatabase {
       if (access !== "write" && access !== "read") return access;
 
       // Without the lock, we report all rows as skipped. The calls that need to write are then postponed.
-      const skipped = new Set(access === "write" ? undefined : transaction.locked);
+      const skipped = new Set(access === "write" ? [] : transaction.toLock);
       const hasWritten = this.#runAndCommit(this.#statements, transaction, skipped);
-      if (hasWritten) this.#countWrite(database);
+      if (hasWritten) this.#checkLogAfterWrite(database);
       return "finished";
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
@@ -130,20 +132,21 @@ export class SqliteDatabase implements RowDatabase {
     const { changes, sweep } = work({ stored, now, skipped, holders: new Map() });
 
     for (const { name, text, expires } of changes) {
-      if (text === "") {
+      if (text === NO_ROW) {
         sql.remove.run(name);
         continue;
       }
+      // An update is cheaper, but works only if the row exists and keeps its expiry.
       const updatedRows = stored.has(name) ? sql.update.run(text, name, expires).changes : 0;
       if (updatedRows === 0) sql.replace.run(name, text, expires);
     }
-    if (sweep > 0) sql.sweep.run(now / 1_000_000, sweep);
+    if (sweep > 0) sql.sweep.run(now / SECOND_US, sweep);
 
     sql.commit.run();
     return changes.length > 0;
   }
 
-  #countWrite(database: DatabaseSync): void {
+  #checkLogAfterWrite(database: DatabaseSync): void {
     if (this.#writes % WRITES_PER_LOG_CHECK === 0) restartLongLog(database);
     this.#writes += 1;
   }
@@ -161,6 +164,7 @@ export class SqliteDatabase implements RowDatabase {
 
   #checkFiles(): "in place" | "moved" {
     const now = this.#clock.now();
+    // The wall clock may also step back.
     if (Math.abs(now - this.#filesCheckedAt) < FILE_CHECK_INTERVAL_US) return "in place";
     if (this.#files?.haveMoved()) return "moved";
 
@@ -196,10 +200,10 @@ function prepareStatements(database: DatabaseSync) {
  */
 function begin(
   sql: Statements,
-  { locked }: RowTransaction,
+  { toLock }: RowTransaction,
   lastVersion: Busy["version"],
 ): "write" | "read" | Busy {
-  if (locked.length > 0) {
+  if (toLock.length > 0) {
     const hasLock = tryToLock(sql);
     if (hasLock) return "write";
 

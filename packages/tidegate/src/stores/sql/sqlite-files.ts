@@ -70,9 +70,9 @@ export class SqliteFiles {
     }
   }
 
-  /** Leaves a database file in place, and no log that belongs to another one. */
+  /** Makes sure that the database file exists, and that no log of another database lies beside it. */
   #repairFiles(lock: DatabaseSync, old: DatabaseSync | undefined): void {
-    // The remaining files of the old connection are of no use without the others. It can still read them for a copy.
+    // If one file has moved, the others are of no use. The old connection keeps them open, and can still copy them.
     if (old !== undefined) removeFiles(this.#paths.filter((path) => this.#isUnchanged(path)));
 
     const lastOpened = lock.prepare("DELETE FROM opened RETURNING *").get();

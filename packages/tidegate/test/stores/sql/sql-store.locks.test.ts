@@ -25,7 +25,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const store = new SqlStore({
     name: "the database",
     timeoutMs: 250,
-    async transact({ names, locked, work }) {
+    async transact({ names, toLock: locked, work }) {
       if (database.isDown) throw new Error("no connection");
       const skipped = new Set(
         locked.filter((name) => name === "k:api:busy" && database.locksLeft-- > 0),

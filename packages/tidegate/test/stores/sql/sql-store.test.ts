@@ -52,7 +52,7 @@ class ManualDatabase implements RowDatabase {
     return { stored, now: this.clock.now(), skipped: new Set(), holders: new Map() };
   }
 
-  commit({ names, locked, work, isOver }: RowTransaction): void {
+  commit({ names, toLock: locked, work, isOver }: RowTransaction): void {
     if (isOver) return;
     const rows = new Map([...this.#rows].filter(([name]) => names.includes(name)));
     for (const { name, text } of work(this.#read(rows)).changes) {

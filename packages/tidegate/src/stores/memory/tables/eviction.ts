@@ -48,20 +48,22 @@ function chooseVictim(
   now: number,
   isKept: (slot: number) => boolean,
 ): number | undefined {
-  const slots = table.keys.length - FIRST_SLOT;
-  const drawsPerKey = Math.min(table.keys.length / (table.size + 1), MAX_DRAWS_PER_KEY);
+  const slotCount = table.keys.length - FIRST_SLOT;
+  const slotsPerKey = table.keys.length / (table.size + 1);
+  const drawsPerKey = Math.min(slotsPerKey, MAX_DRAWS_PER_KEY);
 
   let victim: number | undefined;
   let victimExpiresInUs = Number.POSITIVE_INFINITY;
   for (let draw = 0; draw < SAMPLED_KEYS * drawsPerKey; draw += 1) {
-    const slot = FIRST_SLOT + Math.floor(random.next() * slots);
+    const slot = FIRST_SLOT + Math.floor(random.next() * slotCount);
     if (table.keys[slot] === undefined) continue;
 
     // The expiry comes first, because to read the keys of all samples would take a third of the time of a new key.
     const expiresInUs = table.resetAfter(slot, now);
     if (expiresInUs >= victimExpiresInUs || table.isShared(slot) || isKept(slot)) continue;
 
-    if (expiresInUs === 0 || !table.isLimited(slot, now)) {
+    const mayGo = expiresInUs === 0 || !table.isLimited(slot, now);
+    if (mayGo) {
       victim = slot;
       victimExpiresInUs = expiresInUs;
     }

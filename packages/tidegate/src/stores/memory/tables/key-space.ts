@@ -12,9 +12,9 @@ import type { State } from "../../../algorithms/state/state.ts";
 import { fnv1a } from "../../../platform/fnv1a.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import type { Random } from "../../../ports/random.ts";
+import { recordName } from "../records.ts";
 import { findVictim, type KeptKeys } from "./eviction.ts";
 import { type KeyLocation, PolicyTables, stateAt } from "./policy-tables.ts";
-import { recordName } from "../records.ts";
 
 /** Receives the events of a full store. */
 export interface RoomListener {
@@ -36,6 +36,7 @@ export const SWEEP_EVERY = 16;
 export class KeySpace extends PolicyTables {
   readonly #maxBytes: number;
   readonly #random: Random;
+  /** How many slots each new key checks for expiry. 0 turns all sweeping off. */
   readonly #sweepSlots: number;
   readonly #listener: RoomListener;
   #hashSeed: number | undefined;
@@ -90,9 +91,10 @@ export class KeySpace extends PolicyTables {
     const hasKeptKeys = kept !== undefined && kept.length > 0;
     if (this.#sweepSlots > 0 && !hasKeptKeys) {
       table.sweep(this.#sweepSlots, now);
-      if (this.hasWidths) this.sweepOtherWidths(policy, this.#sweepSlots, now);
+      if (this.hasSeveralWidths) this.sweepOtherWidths(policy, this.#sweepSlots, now);
     }
 
+    // One free byte admits a key of any size, so the store may end up slightly above its bound.
     const hasRoom = this.#evictDownTo(this.#maxBytes - 1, policy, now, kept);
     if (!hasRoom) this.#listener.overflowed(policy.name);
     return hasRoom;
@@ -112,7 +114,7 @@ export class KeySpace extends PolicyTables {
     if (this.#sweepSlots > 0) this.tableOf(policy).sweep(this.#sweepSlots, now);
   }
 
-  /** Returns false if it had to evict a key, but found none that may go. */
+  /** Evicts up to MAX_EVICTIONS keys. Returns true unless it needed a victim and found none. */
   #evictDownTo(maxBytes: number, policy: Policy, now: number, kept?: KeptKeys): boolean {
     for (let count = 0; this.usage.bytes > maxBytes && count < MAX_EVICTIONS; count += 1) {
       const victim = findVictim(this, policy, this.#random, now, kept);
@@ -145,6 +147,7 @@ export class KeySpace extends PolicyTables {
   /** Chooses a shared count by a hash of the key. Its seed is random, so that no caller can aim at another's count. */
   sharedName(key: string): number {
     this.#hashSeed ??= Math.floor(this.#random.next() * 2 ** 32);
+    // The lowest bits of this hash are poorly mixed.
     return (fnv1a(key, this.#hashSeed) >>> 8) % SHARED_COUNTS;
   }
 

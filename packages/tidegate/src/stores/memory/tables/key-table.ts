@@ -4,6 +4,9 @@
 //
 // For example, with 2 numbers for each key and 1,024 slots in a chunk, slot 1,025 has the numbers 2 and 3 of the second
 // chunk. Anything that is not a number, such as a log or a block, is kept by slot in SlotExtras.
+//
+// A key's metadata is its block, the limits that its last request chose, and its counts under earlier limits. A table
+// is called mixed once any key has metadata, or other limits than the rest.
 
 import { carryOver } from "../../../algorithms/changed-limits.ts";
 import { type ClockStep, followClock } from "../../../algorithms/clock-step.ts";
@@ -42,8 +45,8 @@ const KEY_BYTES = 64;
 /** Only this class writes its public fields. They have no getters, because every check reads them. */
 export class KeyTable {
   /**
-   * False as long as all keys have the same limits and no metadata, so that a check can decide on the numbers alone.
-   * Once it is true, a key must go through convert() before each decision.
+   * In a mixed table, a key must go through convert() before each decision. In any other, a check can decide on the
+   * numbers alone. A mixed table stays mixed.
    */
   isMixed = false;
   /** How often the table has shrunk, which moves keys to other slots. */
@@ -143,7 +146,7 @@ export class KeyTable {
 
   // Adding and removing keys
 
-  /** Adds a key with a copy of its state. The caller has made room, and passes a string of its own: see ownCopy(). */
+  /** Adds a key with a copy of its state. The caller has made room, and has copied the key with ownCopy(). */
   insert(key: CountName, limits: Limits, state: State): number {
     const slot = this.#freeSlots.pop() ?? this.keys.length;
     if (slot >> CHUNK_BITS === this.#chunks.length) this.#addChunk();
@@ -181,7 +184,8 @@ export class KeyTable {
 
       this.remove(slot);
       // Half of the first chunk must stay free, or a table of steady size would shrink and grow in turn.
-      if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
+      const isMostlyEmpty = this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2;
+      if (isMostlyEmpty) this.#shrink();
     }
   }
 

@@ -25,13 +25,13 @@ export interface NamedTable {
 
 /** Apart from `usage`, only this class writes its public fields. They have no getters, because checks read them. */
 export class PolicyTables {
-  /** Gossip adds the bytes that it keeps beside the keys. */
+  /** The size of all tables. Gossip adds the bytes that it keeps beside the keys. */
   readonly usage: MemoryUsage = { bytes: 0 };
   /** The policy of the last call, and its table. Most checks use the same policy again. */
   lastPolicy: Policy | undefined;
   lastTable: KeyTable | undefined;
   /** Whether any policy has had tables of several widths. Until then, a key can only be in its policy's table. */
-  hasWidths = false;
+  hasSeveralWidths = false;
   /** How often a key has moved to a table of another width. */
   moves = 0;
 
@@ -71,7 +71,7 @@ export class PolicyTables {
     if (table === undefined) {
       table = new KeyTable(policy.limits, this.usage);
       tablesByWidth.set(policy.width, table);
-      this.hasWidths ||= tablesByWidth.size > 1;
+      this.hasSeveralWidths ||= tablesByWidth.size > 1;
     }
 
     table.expectLimits(policy.limits);
@@ -99,7 +99,8 @@ export class PolicyTables {
       return { table, slot };
     }
 
-    const old = this.hasWidths ? this.findAsStored(policy, key) : undefined;
+    // The key may still be in the table for an earlier width. Then it moves here.
+    const old = this.hasSeveralWidths ? this.findAsStored(policy, key) : undefined;
     if (old === undefined) return undefined;
 
     const state = carryOver(old.table.limitsOf(old.slot), stateAt(old, now), policy.limits);

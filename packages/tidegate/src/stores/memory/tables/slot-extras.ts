@@ -87,6 +87,7 @@ export class SlotExtras {
   }
 }
 
+/** Whether metadata has neither a block nor counts of earlier limits. */
 function isChoiceOnly({ blockUs, inactiveUntil }: KeyMetadata): boolean {
   return blockUs === 0 && inactiveUntil === 0;
 }

@@ -12,7 +12,7 @@ import { memoize } from "../../../platform/memoize.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../../ports/parts.ts";
 import type { Command, HeldCommand, Part, TakeCommand, TakeWaiter } from "../../../ports/store.ts";
-import { identifyRequest, listText, needsRecords } from "../../request-identity.ts";
+import { identifyParts, identifyRequest, needsRecords } from "../../request-identity.ts";
 import type { Pending } from "./command.ts";
 import { escapeText } from "./key.ts";
 
@@ -217,7 +217,7 @@ function encodeWaiter(
 }
 
 /** Memoized because a list of 256 keys becomes as many takes in a Cluster, each with the whole list. */
-const hashOfList = memoize((whole: readonly Part[]) => `/${hashOf(listText(whole))}`);
+const hashOfList = memoize((whole: readonly Part[]) => `/${hashOf(identifyParts(whole))}`);
 
 const hashOfLimits = memoize(({ identity }: Policy) => hashOf(identity).slice(0, 16));
 
