@@ -20,7 +20,7 @@ import { createSystemId } from "../../runtime/system.ts";
 import { reportDecision } from "../lists/list-decision.ts";
 import { take } from "../lists/take.ts";
 import type { PartList } from "../requests/parts.ts";
-import { prepareWaiterTake } from "../waiting/queue-positions.ts";
+import { prepareWaiterTake } from "../waiting/turns/queue-positions.ts";
 import { answerWaiter } from "../waiting/waiter-answer.ts";
 import { buildReservation, findPermitTtlUs, type ReservationTerms } from "./build-reservation.ts";
 

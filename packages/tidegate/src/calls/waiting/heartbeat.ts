@@ -6,8 +6,8 @@
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Timer } from "../../ports/timer.ts";
-import type { Waiter } from "./wait-queue.ts";
-import type { WaitQueues } from "./wait-queues.ts";
+import type { Waiter } from "./queues/wait-queue.ts";
+import type { WaitQueues } from "./queues/wait-queues.ts";
 
 const HEARTBEAT_MS = 1_000;
 /** A job that has been silent for this long counts as cancelled. */

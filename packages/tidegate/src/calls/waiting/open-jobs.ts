@@ -10,9 +10,9 @@ import { systemTimer } from "../../runtime/system.ts";
 import { onAbort } from "../abort.ts";
 import { holdsPermits } from "../reservations/holdings.ts";
 import { JobReservation, type ReservationContext } from "./job-reservation.ts";
-import { keyOfQueue } from "./queue-name.ts";
-import type { Waiter } from "./wait-queue.ts";
-import type { WaitQueues } from "./wait-queues.ts";
+import { keyOfQueue } from "./queues/queue-name.ts";
+import type { Waiter } from "./queues/wait-queue.ts";
+import type { WaitQueues } from "./queues/wait-queues.ts";
 
 /** One call of schedule(). */
 export interface Job {

@@ -33,11 +33,11 @@ import type { Timer } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { readDurationUs } from "../reservations/attempt.ts";
 import { type Job, OpenJobs } from "./open-jobs.ts";
-import { keyOfQueue, queueNameOf } from "./queue-name.ts";
+import { keyOfQueue, queueNameOf } from "./queues/queue-name.ts";
 import { Sleeper } from "./sleeper.ts";
 import { awaitTurn, type TurnContext } from "./turn-search.ts";
-import { createWaiter } from "./wait-queue.ts";
-import { WaitQueues } from "./wait-queues.ts";
+import { createWaiter } from "./queues/wait-queue.ts";
+import { WaitQueues } from "./queues/wait-queues.ts";
 
 export interface ScheduleTime {
   readonly timer: Timer;

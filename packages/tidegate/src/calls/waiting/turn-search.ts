@@ -18,12 +18,12 @@ import {
 } from "../../policy/hints.ts";
 import { toRequestList } from "../../policy/request.ts";
 import type { Reservations } from "../reservations/reservations.ts";
-import type { Reply } from "./calls-in-flight.ts";
+import type { Reply } from "./queues/calls-in-flight.ts";
 import { startHeartbeat } from "./heartbeat.ts";
 import { keepsWaiting } from "./keeps-waiting.ts";
 import { type Job, wakeOnAbort } from "./open-jobs.ts";
-import { type WaitContext, WaitHistory } from "./wait-history.ts";
-import { timeLeftMs } from "./wait-queue.ts";
+import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
+import { timeLeftMs } from "./queues/wait-queue.ts";
 
 /** The maximum number of waiting jobs in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;

@@ -18,8 +18,8 @@ import {
   buildReservation,
   type ReservationTerms,
 } from "../reservations/build-reservation.ts";
-import { findDenyingStep, type Step } from "./forecast.ts";
-import { measureRoom, type Room } from "./room.ts";
+import { findDenyingStep, type Step } from "./queues/forecast.ts";
+import { measureRoom, type Room } from "./queues/room.ts";
 
 /** A job that had to yield pauses for at most a sixth of its wait so far, so that younger jobs rarely pass it. */
 const WAIT_PER_BACKOFF = 6;

@@ -4,12 +4,12 @@
 // A job has competitors if other processes or wait queues use one of its keys. Only then does it poll (polling.ts), and
 // ask the store to keep its "position": the record that it is the key's oldest waiter.
 
-import type { Decision } from "../../decisions/decision.ts";
-import type { WaiterHint } from "../../policy/hints.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Timer } from "../../ports/timer.ts";
-import { KeptPositions } from "./kept-positions.ts";
-import type { OpenJobs } from "./open-jobs.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { WaiterHint } from "../../../policy/hints.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { Timer } from "../../../ports/timer.ts";
+import { KeptPositions } from "../queues/kept-positions.ts";
+import type { OpenJobs } from "../open-jobs.ts";
 import {
   FIRST_POLL,
   type Poll,
@@ -18,8 +18,8 @@ import {
   pollForPermit,
   pollForUnits,
 } from "./polling.ts";
-import { timeLeftMs, type Waiter } from "./wait-queue.ts";
-import type { WaitQueues } from "./wait-queues.ts";
+import { timeLeftMs, type Waiter } from "../queues/wait-queue.ts";
+import type { WaitQueues } from "../queues/wait-queues.ts";
 
 /** Shared by all jobs of one limiter. */
 export interface WaitContext {

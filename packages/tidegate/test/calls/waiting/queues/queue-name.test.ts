@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { type CheckRequest, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { test } from "vitest";
-import { createManualClock } from "../../support/manual-clock.ts";
-import { createManualTimer } from "../../support/manual-timer.ts";
-import { createSharedStore } from "../../support/shared-store.ts";
-import { createTestLimiter } from "../../support/test-limiter.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { createManualTimer } from "../../../support/manual-timer.ts";
+import { createSharedStore } from "../../../support/shared-store.ts";
+import { createTestLimiter } from "../../../support/test-limiter.ts";
 
 const limitsWith = (images: number) => [
   tokenBucket({ capacity: 100, refill: "100/s", unit: "tokens" }),

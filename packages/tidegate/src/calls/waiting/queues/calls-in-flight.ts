@@ -7,9 +7,9 @@
 // Each call adds one job without an answer, and its end removes one of its equals. So when a call ends, an equal job
 // always still needs an answer, although that may not be the sender.
 
-import type { CheckRequest, Cost, ScheduleOptions } from "../../limiter.ts";
-import { withResolvers } from "../../platform/es2024.ts";
-import type { WaiterAnswer } from "./waiter-answer.ts";
+import type { CheckRequest, Cost, ScheduleOptions } from "../../../limiter.ts";
+import { withResolvers } from "../../../platform/es2024.ts";
+import type { WaiterAnswer } from "../waiter-answer.ts";
 
 /** A job, with the arguments of its call. */
 export interface QueuedJob {

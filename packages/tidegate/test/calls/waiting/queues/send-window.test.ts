@@ -14,10 +14,10 @@ import {
 } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { describe, test } from "vitest";
-import { createManualClock } from "../../support/manual-clock.ts";
-import { createManualTimer } from "../../support/manual-timer.ts";
-import { createSharedStore } from "../../support/shared-store.ts";
-import { createTestLimiter } from "../../support/test-limiter.ts";
+import { createManualClock } from "../../../support/manual-clock.ts";
+import { createManualTimer } from "../../../support/manual-timer.ts";
+import { createSharedStore } from "../../../support/shared-store.ts";
+import { createTestLimiter } from "../../../support/test-limiter.ts";
 
 const MAIL = { policy: "mail", key: "smtp" };
 const user = (id: number) => ({ policy: "user", key: `${id}` });

@@ -3,9 +3,9 @@
 // After a denial, only the head asks the store again. While the limits have room, the next jobs may ask beside it
 // (send-window.ts). A job that cannot start within its `maxWait` leaves early (queue-outlook.ts).
 
-import { LinkedList } from "../../algorithms/state/linked-list.ts";
-import type { Decision } from "../../decisions/decision.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { LinkedList } from "../../../algorithms/state/linked-list.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import { CallPacer } from "./call-pacer.ts";
 import type { Reply } from "./calls-in-flight.ts";
 import { type Lateness, plainCostOf, QueueOutlook, type WaitingJob } from "./queue-outlook.ts";

@@ -4,7 +4,7 @@
 // then denied by key B. If other jobs used up A meanwhile, it might never find both keys free. So a placeholder keeps
 // its position in A's queue, for as long as it has waited there: 2 s.
 
-import type { Timer } from "../../ports/timer.ts";
+import type { Timer } from "../../../ports/timer.ts";
 import { createWaiter, type Waiter } from "./wait-queue.ts";
 import type { WaitQueues } from "./wait-queues.ts";
 

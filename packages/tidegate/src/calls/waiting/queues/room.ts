@@ -1,9 +1,9 @@
 // Measures how many more jobs the limits have room for, after they have allowed one job of schedule(). Its wait queue
 // then lets that many ask the store at once (send-window.ts). The service sends these numbers to its clients.
 
-import { isCounted } from "../../decisions/decision.ts";
-import type { Cost } from "../../limiter.ts";
-import type { CallPart } from "../../ports/store.ts";
+import { isCounted } from "../../../decisions/decision.ts";
+import type { Cost } from "../../../limiter.ts";
+import type { CallPart } from "../../../ports/store.ts";
 
 /** The most jobs of a queue that ask at once. With a store that is 20 ms away, that is 12,800 jobs a second. */
 export const MAX_ROOM = 256;

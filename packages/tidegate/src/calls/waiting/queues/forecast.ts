@@ -4,8 +4,8 @@
 // For example, a window allows 10 jobs a minute, and the first job of the queue can start in 20 s. Then jobs 1 to 10
 // start in 20 s at best, jobs 11 to 20 in 80 s, and so on. See docs/design/waiting.md.
 
-import { type Decision, isCounted } from "../../decisions/decision.ts";
-import type { CallPart } from "../../ports/store.ts";
+import { type Decision, isCounted } from "../../../decisions/decision.ts";
+import type { CallPart } from "../../../ports/store.ts";
 
 /** The rate of a limit: it lets at most `stepUnits` units pass every `stepUs`. Both are absent if that is unknown. */
 export interface Step {

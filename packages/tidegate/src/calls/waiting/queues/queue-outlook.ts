@@ -4,10 +4,10 @@
 // The evidence is the queue's last denial. It shows when the denied job can start, and at which rate the jobs behind
 // it can follow (forecast.ts). The forecast lasts until a job asks again, or until a job that it has counted leaves.
 
-import type { Decision } from "../../decisions/decision.ts";
+import type { Decision } from "../../../decisions/decision.ts";
 import type { QueuedJob } from "./calls-in-flight.ts";
 import { Forecast, type Step } from "./forecast.ts";
-import type { Sleeper } from "./sleeper.ts";
+import type { Sleeper } from "../sleeper.ts";
 
 /** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
 const FORECAST_PAUSE_US = 100;

@@ -14,7 +14,7 @@ import {
 import { fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { createTestLimiter } from "../../support/test-limiter.ts";
+import { createTestLimiter } from "../../../support/test-limiter.ts";
 
 const API = { policy: "api", key: "k" };
 const PACE = leakyBucket({ rate: "5/s", queue: 100 });

@@ -4,7 +4,7 @@
 // A job with a list of requests has several queue names, but stands in only one queue: the one that held it up last.
 // So an exhausted key holds up no jobs of other keys.
 
-import { IS_WORKER } from "../../platform/node-module.ts";
+import { IS_WORKER } from "../../../platform/node-module.ts";
 import type { Reply } from "./calls-in-flight.ts";
 import { keyOfQueue } from "./queue-name.ts";
 import { type Waiter, WaitQueue } from "./wait-queue.ts";

@@ -10,11 +10,11 @@
 // For example, 100 jobs arrive under a full bucket of 20. In successive round trips, 1, 1, 2, 4, 8 and 4 of them ask
 // and start. The last answer has no room left, so the first of the other 80 asks alone. See docs/design/waiting.md.
 
-import { findDeniedIndex } from "../../decisions/combine.ts";
-import type { Cost } from "../../limiter.ts";
+import { findDeniedIndex } from "../../../decisions/combine.ts";
+import type { Cost } from "../../../limiter.ts";
 import { CallsInFlight, type QueuedJob, type Reply } from "./calls-in-flight.ts";
 import { MAX_ROOM, type Room, relativeCost } from "./room.ts";
-import type { WaiterAnswer } from "./waiter-answer.ts";
+import type { WaiterAnswer } from "../waiter-answer.ts";
 
 /** A late timer must not lower the pace, so later calls make up for this much. A fast leaky bucket tolerates 5 ms. */
 const CATCH_UP_US = 2_000;

@@ -4,13 +4,13 @@
 // This file is the part that runs in `reserve`: it turns a waiter's hint into the terms for the store. The waiter may
 // be a client of the service, so all its numbers are bounded here. wait-history.ts creates the hint.
 
-import { MAX_WAIT_MS } from "../../options/duration.ts";
-import { countedKey } from "../../policy/counted-key.ts";
-import { HEAD_START_MS, MAX_KEEP_MS, type WaiterHint } from "../../policy/hints.ts";
-import { validateId } from "../../policy/request.ts";
-import type { CallPart, TakeWaiter } from "../../ports/store.ts";
-import type { PartList } from "../requests/parts.ts";
-import { unitsNeededBy } from "./queue-name.ts";
+import { MAX_WAIT_MS } from "../../../options/duration.ts";
+import { countedKey } from "../../../policy/counted-key.ts";
+import { HEAD_START_MS, MAX_KEEP_MS, type WaiterHint } from "../../../policy/hints.ts";
+import { validateId } from "../../../policy/request.ts";
+import type { CallPart, TakeWaiter } from "../../../ports/store.ts";
+import type { PartList } from "../../requests/parts.ts";
+import { unitsNeededBy } from "../queues/queue-name.ts";
 
 /** For a waiter that has no competitors. It keeps no position, but a leaky bucket must still treat it as a waiter. */
 const LONE_WAITER: TakeWaiter = { id: "", waitedUs: 0, headStartUs: 0 };

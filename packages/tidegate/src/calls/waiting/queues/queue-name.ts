@@ -5,8 +5,8 @@
 //
 //   chat:user-42\n["pro","tokens"]
 
-import { stringifyLimits } from "../../policy/plans.ts";
-import { type CheckRequest, validateKey } from "../../policy/request.ts";
+import { stringifyLimits } from "../../../policy/plans.ts";
+import { type CheckRequest, validateKey } from "../../../policy/request.ts";
 
 export function queueNameOf(request: CheckRequest): string {
   const { policy = "", key, plan, limits } = request;

@@ -5,9 +5,9 @@
 // and the store keeps that record, its "position", only for so long. A job that dies thus holds up the others for
 // about one pause. See docs/design/waiting.md.
 
-import type { Decision } from "../../decisions/decision.ts";
-import type { CheckRequest } from "../../limiter.ts";
-import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS, type WaiterHint } from "../../policy/hints.ts";
+import type { Decision } from "../../../decisions/decision.ts";
+import type { CheckRequest } from "../../../limiter.ts";
+import { HEAD_START_MS, LATE_MS, MAX_KEEP_MS, type WaiterHint } from "../../../policy/hints.ts";
 
 export interface Poll {
   /** The pause before the next call. */
