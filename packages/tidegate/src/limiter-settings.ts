@@ -39,14 +39,13 @@ const OPTIONS = [
 ];
 
 const MAX_NODES = 10_000;
+const MAX_REGION_LENGTH = 64;
 
 /** @throws TidegateError INVALID_OPTION */
 export function readSettings(options: LimiterOptions): LimiterSettings {
   validateOptions("createLimiter", options, OPTIONS);
   const { policies, expectedNodes, region, singleton } = options;
-  if (singleton !== undefined && (typeof singleton !== "string" || singleton === "")) {
-    throw optionError("singleton", 'a name such as "login"', singleton);
-  }
+  if (singleton !== undefined) validateSingleton(singleton);
 
   const store = options.store === undefined ? undefined : unwrapStore(options.store);
   const gossip = options.gossip === undefined ? undefined : unwrapGossip(options.gossip);
@@ -55,9 +54,7 @@ export function readSettings(options: LimiterOptions): LimiterSettings {
 
   validateTelemetry(options.telemetry);
   validateClock("clock", options.clock);
-  if (region !== undefined && (typeof region !== "string" || region.length > 64)) {
-    throw optionError("region", "a name of at most 64 characters", region);
-  }
+  if (region !== undefined) validateRegion(region);
   if (expectedNodes !== undefined) validateExpectedNodes(expectedNodes, shared);
 
   // `maxBytes` bounds the memory that the limiter creates. Beside a given memory store, only gossip creates any.
@@ -91,6 +88,18 @@ export function warnOfUnusedNodes(
     `expectedNodes: ${expectedNodes} has no effect, because no policy divides its limits among the nodes. Set ` +
     'onStoreFailure to "share", or leave expectedNodes out.';
   warn({ code: "TIDEGATE_NOTHING_TO_DIVIDE", message });
+}
+
+function validateSingleton(name: unknown): void {
+  if (typeof name !== "string" || name === "") {
+    throw optionError("singleton", 'a name such as "login"', name);
+  }
+}
+
+function validateRegion(region: unknown): void {
+  if (typeof region !== "string" || region.length > MAX_REGION_LENGTH) {
+    throw optionError("region", `a name of at most ${MAX_REGION_LENGTH} characters`, region);
+  }
 }
 
 function validateExpectedNodes(expectedNodes: number, shared: SharedStore | undefined): void {

@@ -85,7 +85,7 @@ export function createStoreOpener(
   const { onlyWatches, maxQueueMs, central } = settings.internal ?? {};
   const context = { ...ports, maxBytes, expectedNodes };
   const openShared = shared?.open({ ...context, onlyWatches, maxQueueMs, nodeName });
-  const isTest = looksLikeTest(settings);
+  const isTest = hasManualClockAndNoStore(settings);
   let memory = local;
 
   return (coordination, policies) => {
@@ -106,8 +106,8 @@ export function createStoreOpener(
   };
 }
 
-/** With a manual clock and no store, memory serves every coordination. So a test can use the policies of production. */
-function looksLikeTest({ local, shared, gossip, clock }: LimiterSettings): boolean {
+/** Such a limiter is in a test, which may use the policies of production. `advanceMs` marks a manualClock(). */
+function hasManualClockAndNoStore({ local, shared, gossip, clock }: LimiterSettings): boolean {
   const hasStore = (local ?? shared ?? gossip) !== undefined;
   return !hasStore && clock !== undefined && "advanceMs" in clock;
 }
@@ -117,20 +117,21 @@ function rejectUnusedStores(
   entries: PolicyEntries,
   { policies, shared, gossip }: LimiterSettings,
 ): void {
-  const used = Object.entries(policies).map(([name, policy]) =>
+  const coordinations = Object.entries(policies).map(([name, policy]) =>
     entries.coordinationOf(name, policy),
   );
 
-  if (shared !== undefined && used.every((name) => name === "local" || name === "gossip")) {
+  const allDecideInMemory = coordinations.every((name) => name === "local" || name === "gossip");
+  if (shared !== undefined && allDecideInMemory) {
     throw invalid({
       path: ["coordination"],
       expected:
         '"central" or "hybrid" for the policies that use the store: every policy is ' +
-        `"${used[0]}", which decides in memory`,
+        `"${coordinations[0]}", which decides in memory`,
       remedy: "leave the store out, or change the coordination",
     });
   }
-  if (gossip !== undefined && !used.includes("gossip")) {
+  if (gossip !== undefined && !coordinations.includes("gossip")) {
     throw optionError("gossip", 'left out if no policy has coordination "gossip"', gossip);
   }
 }

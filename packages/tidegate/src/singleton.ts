@@ -20,7 +20,10 @@ type CreateLimiter = (telemetry: InternalTelemetry) => Limiter;
  */
 type UpdateSingleton = (options: LimiterOptions) => Limiter;
 
-/** A later call can add only these hooks. The mere presence of any other changes how a limiter reports events. */
+/**
+ * A singleton always has these hooks, so that a later call can add its own in their place. It cannot have all hooks,
+ * because the mere presence of the others changes how a limiter reports events.
+ */
 const DEFAULT_HOOKS: InternalTelemetry = {
   onDecision() {},
   onThreshold() {},
@@ -54,8 +57,9 @@ export function getOrCreateSingleton(
 class Singleton {
   readonly limiter: Limiter;
   readonly #name: string;
-  /** The policies of the latest call, as JSON. */
-  readonly #written = new Map<string, string>();
+  /** The policies of the latest call, by name. */
+  readonly #policyJson = new Map<string, string>();
+  /** The options of the first call that only a restart can change. */
   readonly #fixedOptions: Record<string, unknown>;
   /** The hooks of the latest call. */
   #hooks: InternalTelemetry | undefined;
@@ -66,7 +70,7 @@ class Singleton {
     this.limiter = create(forwardHooks(() => this.#hooks));
 
     for (const [policyName, policy] of Object.entries(options.policies)) {
-      this.#written.set(policyName, JSON.stringify(policy));
+      this.#policyJson.set(policyName, JSON.stringify(policy));
     }
     this.#fixedOptions = listFixedOptions(options);
   }
@@ -86,11 +90,16 @@ class Singleton {
 
   /** Returns the names of the policies that were edited, added or removed. */
   #findChangedPolicies({ policies }: LimiterOptions): string[] {
-    const names = new Set([...this.#written.keys(), ...Object.keys(policies)]);
-    return [...names].filter((name) => JSON.stringify(policies[name]) !== this.#written.get(name));
+    const names = new Set([...this.#policyJson.keys(), ...Object.keys(policies)]);
+    return [...names].filter(
+      (name) => JSON.stringify(policies[name]) !== this.#policyJson.get(name),
+    );
   }
 
-  /** An edit looks just like a second limiter with the same name, which would lift the limits of the first. */
+  /**
+   * We cannot tell an edit from a second limiter that has the same name by mistake, and would replace the limits of the
+   * first. So only a dev server accepts new policies.
+   */
   #rejectOrWarnOfEdit(changed: readonly string[]): void {
     const policies = changed.map(show).join(", ");
     if (!isDevServer()) {
@@ -113,17 +122,17 @@ class Singleton {
     const { entries, editor } = contextOf(this.limiter);
     for (const [name, policy] of Object.entries(policies)) {
       const json = JSON.stringify(policy);
-      if (json !== this.#written.get(name)) editor.set(name, policy);
-      this.#written.set(name, json);
+      if (json !== this.#policyJson.get(name)) editor.set(name, policy);
+      this.#policyJson.set(name, json);
     }
 
     // The default policy cannot be deleted, so it must change first.
     entries.setDefault(defaultPolicy);
 
-    const removed = [...this.#written.keys()].filter((name) => !Object.hasOwn(policies, name));
+    const removed = [...this.#policyJson.keys()].filter((name) => !Object.hasOwn(policies, name));
     for (const name of removed) {
       if (entries.named(name) !== undefined) editor.delete(name);
-      this.#written.delete(name);
+      this.#policyJson.delete(name);
     }
   }
 

@@ -30,7 +30,7 @@ export function runCall<T>(
   }
 }
 
-/** Settles like `work`, or rejects with the signal's reason if that aborts first. */
+/** Settles like `work`, or rejects with the signal's reason if that aborts first. An earlier abort goes unnoticed. */
 export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
 
@@ -41,7 +41,7 @@ export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefine
   });
 }
 
-/** Calls `callback` when the signal aborts. Returns a function that removes it. */
+/** Calls `callback` when the signal aborts, but not if it has aborted already. Returns a function that removes it. */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   const callbacks = getOrCreate(callbacksBySignal, signal, () => new Set());
   callbacks.add(callback);

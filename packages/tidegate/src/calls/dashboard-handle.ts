@@ -18,13 +18,16 @@ export interface DashboardHandle {
   readonly compilePolicy: typeof compilePolicy;
   /** Connects to the limiter's Redis. Undefined for any other store, and for a serverless one. */
   readonly link: StoreLink | undefined;
+  /** The limiter's option `region`. */
   readonly region: string | undefined;
+  /** The limiter's option `gossip`. It is opaque here: the agent only needs to know whether the limiter has peers. */
   readonly gossip: object | undefined;
   readonly events: StoreEvents;
   /** The agent sets this when the limiter joins. */
   node?: DashboardNode;
 }
 
+/** The limiter's membership in a dashboard. */
 interface DashboardNode {
   /** Resolves once the dashboard's changes are in force, or the first attempt to read them has been given up. */
   readonly ready: Promise<void>;
@@ -48,8 +51,8 @@ export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined
 export class StoreEvents {
   listener: StoreListener | undefined;
 
-  /** Returns hooks that call these, and the listener too. */
-  addTo(hooks: InternalTelemetry | undefined): InternalTelemetry {
+  /** Returns a copy of `hooks` that also tells the listener, if there is one, of circuit changes and dropped calls. */
+  wrapHooks(hooks: InternalTelemetry | undefined): InternalTelemetry {
     return {
       ...hooks,
       onCircuitChange: (change) => {

@@ -80,7 +80,7 @@ export function chooseWindowToRaise(sets: readonly LimitSet[], terms: GrantTerms
   return found;
 }
 
-/** @param windowEndUs the end of the grant's period in the window that was found. */
+/** Returns the grant as it is stored, with the two ends that the header describes. */
 export function buildGrant(
   { units, atUs, billingEndUs }: GrantTerms,
   limits: KeyLimits,
@@ -140,7 +140,7 @@ function longestPeriodUs({ period }: CalendarWindowLimit): number {
   return (24 * DAYS_MAX[period] + 1) * HOUR_US;
 }
 
-/** Requests may bring any billing day, so a period can end at any time within its length, but no later. */
+/** Rejects a billing end that is more than one period away. Any nearer one is possible, with the right billing day. */
 function rejectDistantEnd(
   windows: readonly CalendarWindowLimit[],
   distanceUs: number,
@@ -163,7 +163,7 @@ function identifyWindow({ set, window }: FoundWindow): WindowIdentity {
   return { limit: window.id, ids: withSameUnit.map(idPairOf) };
 }
 
-/** Returns the window in each of these sets that a grant for `found` would raise. */
+/** Returns the "counterparts" of a window: in each of these sets, the one that a grant for `found` would raise. */
 function listCounterparts(sets: readonly LimitSet[], found: FoundWindow) {
   const identity = identifyWindow(found);
   return sets.flatMap((set) => findGrantedWindow(set, identity) ?? []);

@@ -37,7 +37,7 @@ export function addGrant(context: CallContext, request: KeyRequest, options: Gra
   const resolved = resolve(context, request);
   const { entry, key, target } = resolved;
   const terms = readTerms(context, options);
-  const limits = collectLimits(resolved, target.limits);
+  const limits = collectKeyLimits(resolved, target.limits);
 
   const earlier = context.entries.grants.of(entry.name, key).get(options.id);
   if (earlier !== undefined) {
@@ -64,7 +64,7 @@ export function buildServiceGrant(
   { earlier, lastLimits }: KeyHistory,
 ): Grant {
   const terms = readTerms(context, options);
-  const limits = collectLimits(resolved, lastLimits);
+  const limits = collectKeyLimits(resolved, lastLimits);
 
   if (earlier !== undefined) {
     validateRetry(earlier, options, limits.all);
@@ -98,8 +98,8 @@ function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
 
   const units = positiveInteger("units", options.units, MAX_UNITS);
   const nowUs = context.entries.clock.now();
-  const atUs = readTime("at", options.at) ?? nowUs;
-  const billingEndUs = readTime("periodEnd", options.periodEnd);
+  const atUs = readTimeUs("at", options.at) ?? nowUs;
+  const billingEndUs = readTimeUs("periodEnd", options.periodEnd);
   const isExpired = billingEndUs !== undefined && billingEndUs <= nowUs;
   return { options, units, atUs, billingEndUs, isExpired };
 }
@@ -116,7 +116,7 @@ function rejectUntil(options: GrantOptions): void {
 }
 
 /** Converts an optional time to microseconds since the epoch. */
-function readTime(field: string, value: GrantOptions["at"]): number | undefined {
+function readTimeUs(field: string, value: GrantOptions["at"]): number | undefined {
   if (value === undefined) return undefined;
 
   const timeUs = readInstant(field, value);
@@ -126,10 +126,11 @@ function readTime(field: string, value: GrantOptions["at"]): number | undefined 
   return timeUs;
 }
 
-function collectLimits({ entry, target }: Resolved, current: LimitSet): KeyLimits {
+function collectKeyLimits({ entry, target }: Resolved, current: LimitSet): KeyLimits {
   return {
     current,
     all: [current, ...limitSetsOf(entry.limits, entry.plans)],
+    // `choice` is empty unless the request has named a plan or brought its own limits.
     isPlanKnown: target.limits.plan !== undefined || target.limits.choice !== "",
   };
 }
@@ -145,6 +146,7 @@ function validateRetry(earlier: Grant, options: GrantOptions, sets: readonly Lim
   }
 }
 
+/** Whether the option `limit` of a retry names the window that the earlier grant raises. */
 function isSameWindow(
   earlier: Grant,
   nameOrId: string | undefined,

@@ -19,6 +19,7 @@ import { createKeyParts, type PartList } from "./requests/parts.ts";
 import type { Resolved } from "./requests/resolve-request.ts";
 import { readKey } from "./usage/usage.ts";
 
+/** See Limiter.reset(). Returns the store's answer for each part that it has cleared. */
 export async function reset(
   context: CallContext,
   request: KeyRequest,
@@ -35,9 +36,10 @@ export async function reset(
     return [await part.store.run(command)];
   }
 
-  // Usually a reset leaves nothing behind. But without `previous`, a calendar window may keep last month's total.
+  // A reset usually leaves no count behind, so any limits will do. But unless `previous` is set, a calendar window may
+  // keep last month's total, which must stay under the limits of its charge.
   const mayLeaveCount = hasCalendarWindow(resolved) && !previous;
-  const list = mayLeaveCount ? await asLastCharged(asked) : asked;
+  const list = mayLeaveCount ? await findPartsOfLastCharge(asked) : asked;
   return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
 }
 
@@ -76,19 +78,20 @@ export async function block(
   const warn = (warning: Warning) => context.warn(warning, "duration");
   const forUs = 1_000 * readBlockMs(duration, context.entries.clock, warn);
   const list = createPartsToChange(context, request);
-  rejectBlockOnCredit(list.requests[0]!);
+  rejectBlockUnderHybrid(list.requests[0]!);
 
   if (forUs > 0) await changeAllUnits(list, (part) => ({ kind: "block", part, forUs }));
 }
 
 export async function unblock(context: CallContext, request: KeyRequest): Promise<void> {
   const asked = createPartsToChange(context, request);
-  const list = await asLastCharged(asked);
+  const list = await findPartsOfLastCharge(asked);
   await changeAllUnits(list, (part) => ({ kind: "unblock", part }));
   rejectIfStillBlocked(asked.requests[0]!);
 }
 
-function rejectBlockOnCredit({ entry }: Resolved): void {
+/** Under "hybrid", nodes allow requests "on credit", without asking the store that would have the block. */
+function rejectBlockUnderHybrid({ entry }: Resolved): void {
   if (entry.coordination !== "hybrid") return;
 
   const wrong = `${show(entry.name)} is "hybrid", so other nodes would allow a blocked key on credit`;
@@ -105,6 +108,7 @@ function rejectIfStillBlocked({ target }: Resolved): void {
   throw invalid({ path: ["key"], wrong, remedy }, "INVALID_REQUEST");
 }
 
+/** Returns the key's parts under the limits of the request, even if an override blocks it or makes it unlimited. */
 function createPartsToChange(context: CallContext, request: KeyRequest): PartList {
   const list = createKeyParts(context, request, { withFixed: true });
   if (looksLikePattern(request.key)) context.warn(EXACT_KEY_WARNING, "key");
@@ -112,7 +116,7 @@ function createPartsToChange(context: CallContext, request: KeyRequest): PartLis
 }
 
 /** Returns the key's parts under the plan or the limits of its last charge. */
-async function asLastCharged(asked: PartList): Promise<PartList> {
+async function findPartsOfLastCharge(asked: PartList): Promise<PartList> {
   // If the store is down, the change that follows reports it.
   const reading = await readKey(asked).catch(() => undefined);
   return reading?.list ?? asked;

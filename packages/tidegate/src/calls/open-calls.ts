@@ -11,8 +11,8 @@ import { MAX_QUEUE_MS, type Timer, waitAtMost } from "../ports/timer.ts";
 import { runCall } from "./abort.ts";
 
 /**
- * Enough to take units and to give them back. The wait needs a bound, because a call never ends if an edge runtime has
- * cancelled its request.
+ * The longest wait of close(): enough for a call to take units and to give them back. It needs a bound, because a call
+ * never ends if an edge runtime has cancelled its request.
  */
 const MAX_CALL_MS = 2 * MAX_QUEUE_MS;
 
@@ -26,7 +26,7 @@ export class OpenCalls {
     this.#timer = timer;
   }
 
-  /** Like runCall(), and tracks the call. It stays open after its signal aborts, because it continues. */
+  /** Validates the options, runs the call and counts it. If its signal aborts, it continues, and so stays counted. */
   run<T>(name: CallName, options: CallOptions | undefined, call: () => Awaitable<T>): Promise<T> {
     return runCall(name, options, () => this.track(call()));
   }

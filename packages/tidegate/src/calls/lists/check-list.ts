@@ -42,6 +42,8 @@ export function checkList(list: PartList, options?: CheckOptions): Awaitable<Dec
   }
 
   list.addUnitsForBlocks();
+
+  // If an override blocks one of the keys, the call is denied without a store.
   if (list.isBlocked && !chargeDenied) return reportDecision(list);
   return andThen(askStores(list.parts, id, chargeDenied), () => reportDecision(list));
 }
@@ -53,7 +55,7 @@ export function checkListNow(list: PartList): Decision | undefined {
   return isDecided ? reportDecision(list) : undefined;
 }
 
-/** Leaves the decisions in the parts, for speed. The result only shows when they are there. */
+/** For speed, it writes each decision into its part. Await the result for that, and ignore its value. */
 function askStores(parts: CallPart[], id?: string, chargeDenied?: boolean): Awaitable<object> {
   // The store records the answer under the id, and repeats it for a retry.
   if (id !== undefined) {
@@ -61,8 +63,9 @@ function askStores(parts: CallPart[], id?: string, chargeDenied?: boolean): Awai
     return take(parts, { record, chargeDenied });
   }
 
-  // A take is atomic, but slower than a plain check, which is enough for a single part.
+  // A "take" charges all parts or none. A single part does not need that, and a plain check is faster.
   if (parts.length === 1 && !chargeDenied) return checkPart(parts[0]!);
+  // A cost of 0 must write nothing, but a take would convert the stored state to these limits.
   if (isReadOnly(parts)) return Promise.all(parts.map(checkPart));
   return take(parts, { record: undefined, chargeDenied });
 }
@@ -83,7 +86,6 @@ function checkPart(part: CallPart): Awaitable<Decision> {
   });
 }
 
-/** A cost of 0 must write nothing, but a take would convert the stored state to these limits. So check one by one. */
 function isReadOnly(parts: readonly Part[]): boolean {
   return parts.every(({ cost }) => cost === 0);
 }

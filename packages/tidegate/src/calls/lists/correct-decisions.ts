@@ -16,14 +16,16 @@ export interface StandingCrossings {
   readonly crossed: readonly Crossing[];
 }
 
-/** Returns the decisions that are still true, by part. */
+/** Returns the decisions that are still true, by part. Thresholds, such as 80% of a quota, are reported with them. */
 export function correctDecisions(
   allParts: Group,
   groups: readonly AnsweredGroup[],
   standing: readonly StandingCrossings[],
 ): Map<CallPart, Decision> {
   const afterRefund = new Map(standing.map(({ part, crossed }) => [part, crossed]));
-  const crossed = allParts.flatMap((part) => afterRefund.get(part) ?? part.decision?.crossed ?? []);
+  const stillCrossed = allParts.flatMap(
+    (part) => afterRefund.get(part) ?? part.decision?.crossed ?? [],
+  );
 
   // Thresholds that stay crossed must still be reported, once: the first denial gets them all.
   const stale = findStaleParts(groups);
@@ -33,7 +35,7 @@ export function correctDecisions(
   const corrected = new Map<CallPart, Decision>();
   for (const part of current) {
     if (part.decision === undefined) continue;
-    corrected.set(part, withCrossed(part.decision, part === firstDenied ? crossed : []));
+    corrected.set(part, withCrossed(part.decision, part === firstDenied ? stillCrossed : []));
   }
   return corrected;
 }
@@ -44,9 +46,9 @@ function findStaleParts(groups: readonly AnsweredGroup[]): Set<CallPart> {
 
   // A replayed denial may not be the true reason for this one, so a new denial is preferred.
   const newlyDenying = denying.filter((group) => !replaysRollback(group));
-  const current = new Set(newlyDenying.length > 0 ? newlyDenying : denying);
+  const upToDate = new Set(newlyDenying.length > 0 ? newlyDenying : denying);
 
-  const others = groups.filter((group) => !current.has(group)).flatMap(({ parts }) => parts);
+  const others = groups.filter((group) => !upToDate.has(group)).flatMap(({ parts }) => parts);
   return new Set(others.filter(({ decision }) => !isDegraded(decision)));
 }
 
@@ -58,6 +60,7 @@ function replaysRollback({ outcome }: AnsweredGroup): boolean {
   return outcome.receipts.length === 0;
 }
 
+/** Whether the decision was made without the store, as during an outage. */
 function isDegraded(decision: Decision | undefined): boolean {
   return decision !== undefined && (decision.source === "fallback" || !isCounted(decision));
 }

@@ -19,15 +19,15 @@ export function runInGroups(
   parts: Group,
   createCommand: (group: Group) => Command,
 ): Awaitable<AnsweredGroup[]> {
-  const run = (group: Group) =>
+  const askStore = (group: Group) =>
     andThen(group[0]!.store.run(createCommand(group)), (outcome) => [
       { parts: group, outcome: recordDecisions(group, outcome) },
     ]);
 
   return splitAndRun(parts, (groups) => {
-    if (groups.length === 1) return run(groups[0]!);
+    if (groups.length === 1) return askStore(groups[0]!);
 
-    const answers = groups.map(async (group) => run(group));
+    const answers = groups.map(async (group) => askStore(group));
     return Promise.all(answers).then((answered) => answered.flat());
   });
 }
@@ -41,6 +41,8 @@ export function splitAndRun<Result>(
   run: (groups: readonly Group[]) => Awaitable<Result[]>,
 ): Awaitable<Result[]> {
   const results = run(splitIntoGroups(parts));
+
+  // Only a server can ask for new groups, and a single part cannot be split.
   const asksServer = "then" in results;
   if (!asksServer || parts.length === 1) return results;
 

@@ -53,7 +53,7 @@ function combineRequests(list: PartList): Decision {
   const { requests } = list;
   const decisions = requests.map((request) => combineParts(request, list));
 
-  // The lowest rank supplies the numbers. Those of a shadow policy must not reach its clients.
+  // The request with the least remaining supplies the numbers. Clients must not see those of a policy in shadow mode.
   const rank = (decision: Decision, index: number) =>
     isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : decision.remaining;
   return { ...combineListParts(decisions, rank), parts: decisions };
@@ -62,22 +62,23 @@ function combineRequests(list: PartList): Decision {
 /** Returns undefined if the request was not decided, because another one of its list was denied. */
 function combineParts(resolved: Resolved, list: PartList): Decision | undefined {
   const { entry, target, parts } = resolved;
+  // An override that blocks the key, or makes it unlimited, has fixed the decision.
   if (target.fixed !== undefined) return target.fixed;
 
-  const ofParts = parts.length === 1 ? readPart(parts[0]!) : combineUnits(parts);
+  const ofParts = parts.length === 1 ? publicDecisionOf(parts[0]!) : combineUnits(parts);
   const decision = ofParts ?? findDenialOfKey(resolved, list);
   if (decision === undefined) return undefined;
 
-  // No wait helps under an override's limits, but the limits after it may allow the cost.
-  if (decision.retryAfterMs === null && target.laterMs !== undefined) {
-    return { ...decision, policy: entry.name, retryAfterMs: target.laterMs };
+  // The cost is too large for an override's limits, so the store says "never". But it may fit once the override ends.
+  if (decision.retryAfterMs === null && target.msUntilCostFits !== undefined) {
+    return { ...decision, policy: entry.name, retryAfterMs: target.msUntilCostFits };
   }
   // A store names a unit's counter, such as "chat/tokens". The caller gets the policy's name.
   return decision.policy === entry.name ? decision : { ...decision, policy: entry.name };
 }
 
 function combineUnits(parts: readonly CallPart[]): Decision | undefined {
-  const decisions = parts.map(readPart);
+  const decisions = parts.map(publicDecisionOf);
   const isUndecided =
     decisions.includes(undefined) && !decisions.some((decision) => decision?.allowed === false);
   if (isUndecided) return undefined;
@@ -86,7 +87,10 @@ function combineUnits(parts: readonly CallPart[]): Decision | undefined {
   return combineListParts(decisions, ({ remaining, limit }) => remaining / (limit || 1));
 }
 
-/** Looks under all units of the request's policy, because a node may have cached the key's block for another unit. */
+/**
+ * Finds a denial for a request whose own parts have no decision. The node may have answered from its cache of blocks,
+ * in a part for another unit of the same policy and key.
+ */
 function findDenialOfKey({ entry, key }: Resolved, list: PartList): Decision | undefined {
   for (const part of list.parts) {
     const { decision } = part;
@@ -100,7 +104,7 @@ function findDenialOfKey({ entry, key }: Resolved, list: PartList): Decision | u
 }
 
 /** Returns the decision of a part as the caller should see it. */
-function readPart({ policy, decision: answer }: CallPart): Decision | undefined {
+function publicDecisionOf({ policy, decision: answer }: CallPart): Decision | undefined {
   if (answer === undefined) return undefined;
 
   const decision = withoutInternals(answer);
@@ -111,7 +115,7 @@ function readPart({ policy, decision: answer }: CallPart): Decision | undefined 
   return { ...decision, retryAfterMs, onlyHeld: true };
 }
 
-/** Several requests may share a part, so crossed thresholds appear only once, in the decision of the whole call. */
+/** Also drops the crossed thresholds. Requests may share a part, so only the decision of the whole call lists those. */
 function withoutInternals(decision: Decision): Decision {
   return withCrossed(withoutStoreFields(decision));
 }
@@ -134,8 +138,8 @@ function collectCrossings({ parts, requests }: PartList): Crossing[] | undefined
 /** Reports a decision with the cost of the key that it describes. The other keys of a list are reported as charged. */
 function report({ context, requests }: PartList, decision: Decision): void {
   const { decided, telemetry } = context;
-  let ownCost = 0;
-  let ownCostByUnit: Cost | undefined;
+  let describedCost = 0;
+  let describedCostByUnit: Cost | undefined;
 
   for (const { entry, key, request, target } of requests) {
     const { cost = 1 } = request;
@@ -145,13 +149,13 @@ function report({ context, requests }: PartList, decision: Decision): void {
       : cost;
 
     if (entry.name === decision.policy && key === decision.key) {
-      ownCost += units;
-      if (isByUnit) ownCostByUnit = cost;
+      describedCost += units;
+      if (isByUnit) describedCostByUnit = cost;
     } else if (decision.allowed) {
       telemetry?.alsoCharged?.(entry.name, key, units);
     }
   }
-  decided?.(decision, ownCost, ownCostByUnit);
+  decided?.(decision, describedCost, describedCostByUnit);
 }
 
 /**

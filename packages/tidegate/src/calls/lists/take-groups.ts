@@ -10,7 +10,7 @@ import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts"
 import type { AnsweredGroup } from "./groups.ts";
 import { undoGroups } from "./undo-groups.ts";
 
-/** A refund needs the receipt of its charge, so receipts must outlive the wait for the slowest group. */
+/** A store returns a receipt for each charge, which a refund needs. It must outlive the wait for the slowest group. */
 const RECEIPT_TTL_US = 60_000_000;
 
 /**
@@ -40,7 +40,7 @@ export async function takeGroups(
   // is over its limit never ties up units that others need.
   let smallest: AnsweredGroup | undefined;
   if (!mustAskEveryGroup(options)) {
-    smallest = await tryGroup(findSmallest(groups));
+    smallest = await tryGroup(findGroupWithSmallestLimit(groups));
     if (smallest === undefined) throw errors[0];
     if (smallest.parts.some(denies)) return [smallest.outcome];
   }
@@ -74,7 +74,10 @@ function mustAskEveryGroup(options: TakeOptions): boolean {
   return mayBeRetry(options) || chargeDenied || waiter !== undefined;
 }
 
-/** A reservation of permits alone has no record. It sets `isOnce` to false if the caller has chosen its id. */
+/**
+ * Whether the caller has chosen the id of the take, and so may have sent it before. A reservation of permits alone has
+ * no record that could show this, and sets `isOnce` to false instead.
+ */
 function mayBeRetry(options: TakeOptions): boolean {
   return hasIdempotencyKey(options) || options.isOnce === false;
 }
@@ -88,7 +91,7 @@ function needsRollback(allParts: Group, errors: readonly unknown[], options: Tak
   return errors.length > 0 && !canRetry;
 }
 
-/** Whether the answer is recorded under an id that the caller chose, rather than one that we generated. */
+/** Whether the answer is recorded under an id that the caller chose. An id that we have generated is `fresh`. */
 function hasIdempotencyKey({ record }: TakeOptions): boolean {
   return record?.fresh === false;
 }
@@ -98,7 +101,7 @@ function isIdConflict(error: unknown): boolean {
   return error instanceof TidegateError && error.code === "INVALID_REQUEST";
 }
 
-function findSmallest(groups: readonly Group[]): Group {
+function findGroupWithSmallestLimit(groups: readonly Group[]): Group {
   return groups.reduce((smallest, group) =>
     enforcedLimitOf(group) < enforcedLimitOf(smallest) ? group : smallest,
   );

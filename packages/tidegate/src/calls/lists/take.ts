@@ -17,7 +17,8 @@ export function take(parts: CallPart[], options: TakeOptions): Awaitable<Outcome
   // The answer under a caller's id is recorded with the first part. A retry must find it there, even if it lists its
   // requests in another order.
   const { record } = options;
-  if (record !== undefined && !record.fresh) parts.sort(byPolicyAndKey);
+  const hasCallersId = record !== undefined && !record.fresh;
+  if (hasCallersId) parts.sort(byPolicyAndKey);
 
   return splitAndRun(parts, (groups) => {
     if (groups.length === 1) {
@@ -27,7 +28,7 @@ export function take(parts: CallPart[], options: TakeOptions): Awaitable<Outcome
       return andThen(answer, (outcome) => [recordDecisions(group, outcome)]);
     }
 
-    // Memory has no slots. If it can decide, as from a cached denial or from credit, no rollback is needed.
+    // Several groups may need a rollback. We avoid that if this node's memory can decide, as from a cached denial.
     const outcome = isPlainTake(options) ? takeNow(parts) : undefined;
     return outcome === undefined ? takeGroups(parts, groups, options) : [outcome];
   });

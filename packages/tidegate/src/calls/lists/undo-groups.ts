@@ -52,12 +52,13 @@ export async function undoGroups(
  */
 async function restorePosition({ parts, outcome }: AnsweredGroup, { waiter }: Rollback) {
   const toDeny = parts.filter(hadPosition).map(withExcessiveCost);
-  if (outcome.done && toDeny.length > 0) {
+  const wasTaken = outcome.done;
+  if (wasTaken && toDeny.length > 0) {
     await parts[0]!.store.run({ kind: "take", parts: toDeny, waiter });
   }
 }
 
-/** Limits without a maximum cost never deny, so nobody waits for them. */
+/** `keepUs` asks the store to keep a position. Limits without a maximum cost never deny, so nobody waits for them. */
 function hadPosition({ policy, keepUs = 0 }: CallPart): boolean {
   return keepUs > 0 && Number.isFinite(policy.maxCost);
 }
@@ -66,6 +67,7 @@ function withExcessiveCost(part: CallPart): CallPart {
   return { ...part, cost: part.policy.maxCost + 1 };
 }
 
+/** Gives back the units of one part. Returns the thresholds that it has crossed and that stay reached, if known. */
 async function refund(
   { parts, outcome }: AnsweredGroup,
   index: number,
@@ -84,6 +86,7 @@ async function refund(
     give = { ...give, undoes, record: { ...record, id } };
   }
 
+  // `levels` shows how much of the limits is in use after the refund.
   const { levels } = await part.store.run(give);
   if (levels === undefined) return undefined;
 
@@ -93,7 +96,7 @@ async function refund(
 
 /**
  * Two retries of a call may both get its recorded receipt, and both roll back. So the refund has an idempotency key,
- * which is the same for both. It shares the store with the ids of callers, but its prefix makes it too long for one.
+ * which is the same for both. Its padded prefix makes it longer than any id of a caller, so the two cannot collide.
  */
 function createRefundId(takeId: string, { policy }: CallPart, { at }: Outcome): string {
   const prefix = "back".padEnd(MAX_ID_LENGTH);
@@ -104,8 +107,10 @@ async function releasePermit(
   { parts, outcome }: AnsweredGroup,
   { permit }: Rollback,
 ): Promise<void> {
-  const isHeld = parts.some(({ policy }, index) => policy.hasPermits && outcome.receipts[index]);
-  if (isHeld && permit !== undefined) {
+  const holdsPermit = parts.some(
+    ({ policy }, index) => policy.hasPermits && outcome.receipts[index],
+  );
+  if (holdsPermit && permit !== undefined) {
     await parts[0]!.store.run({ kind: "settle", parts, id: permit });
   }
 }

@@ -106,8 +106,8 @@ export class PartList {
     rejectMisspeltUnit(resolved, cost, "cost");
 
     for (const policy of resolved.target.limits.policies) {
-      const part = this.#find(policy, resolved.key) ?? this.#create(policy, resolved);
-      // One counter cannot be decided under two plans at once.
+      const part = this.#findPart(policy, resolved.key) ?? this.#createPart(policy, resolved);
+      // An earlier request may have created the part under another plan. One counter cannot be decided under both.
       if (part.policy.identity !== policy.identity) {
         const expected = "the same for all requests with this policy and key";
         throw requestError("limits", expected, policy.choice);
@@ -125,11 +125,14 @@ export class PartList {
    */
   addOtherUnits(resolved: Resolved): void {
     for (const policy of resolved.entry.units.values()) {
-      if (this.#find(policy, resolved.key) === undefined) this.#create(policy, resolved);
+      if (this.#findPart(policy, resolved.key) === undefined) this.#createPart(policy, resolved);
     }
   }
 
-  /** Under `blockFor`, a denial blocks the key. It must do so in every unit, or another plan would escape the block. */
+  /**
+   * Call this before a check or a reservation. Under `blockFor`, a denial blocks the key. It must do so in every unit,
+   * or another plan would escape the block.
+   */
   addUnitsForBlocks(): void {
     for (const request of this.requests) {
       if (request.parts[0]?.policy.blockUs) this.addOtherUnits(request);
@@ -151,7 +154,7 @@ export class PartList {
     return copy;
   }
 
-  #create(policy: Policy, { entry, key }: Resolved): CallPart {
+  #createPart(policy: Policy, { entry, key }: Resolved): CallPart {
     const part = {
       policy: this.context.withTimeout?.(policy) ?? policy,
       key,
@@ -166,7 +169,7 @@ export class PartList {
     return part;
   }
 
-  #find(policy: Policy, key: string): CallPart | undefined {
+  #findPart(policy: Policy, key: string): CallPart | undefined {
     if (this.requests.length <= MAX_SEARCHED_REQUESTS) {
       return this.parts.find((part) => part.key === key && part.policy.name === policy.name);
     }

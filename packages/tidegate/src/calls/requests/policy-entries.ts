@@ -56,7 +56,9 @@ interface Activation {
 }
 
 export class PolicyEntries {
+  /** The extra units that single keys have been given. */
   readonly grants = new GrantTable();
+  /** Finds the limits that decide a request, after its plan, overrides and grants. */
   readonly targets: TargetFinder;
   /** Called after an edit. If that concerns only one key or pattern, the argument has its "policy:key". */
   onEdit: ((keys?: readonly string[]) => void) | undefined;
@@ -64,11 +66,11 @@ export class PolicyEntries {
   readonly #options: PolicyEntriesOptions;
   readonly #activation: Activation;
   readonly #entries = new Map<string, PolicyEntry>();
-  readonly #describe = memoize(describePolicy);
+  readonly #describeLimits = memoize(describePolicy);
   #defaultName: string | undefined;
   #generation = 0;
 
-  /** @param activation by default, that of policies which decide requests. */
+  /** @param activation only copy() passes one. The default informs the stores and the telemetry. */
   constructor(options: PolicyEntriesOptions, activation?: Activation) {
     this.#options = options;
     this.targets = new TargetFinder(this.grants, options.clock, options.warn);
@@ -96,7 +98,7 @@ export class PolicyEntries {
     return entry;
   }
 
-  /** Like `find`, without the default. */
+  /** Returns the policy with exactly this name, if there is one. */
   named(name: string | undefined): PolicyEntry | undefined {
     return name === undefined ? undefined : this.#entries.get(name);
   }
@@ -117,7 +119,7 @@ export class PolicyEntries {
     if (key === undefined) {
       const entry = this.#entries.get(name);
       if (entry === undefined) throw this.#unknownPolicyError(name);
-      return this.#describe(hasChoice(choice) ? entry.choose(choice) : entry.limits);
+      return this.#describeLimits(hasChoice(choice) ? entry.choose(choice) : entry.limits);
     }
 
     const entry = this.find(name);
@@ -126,7 +128,7 @@ export class PolicyEntries {
       plan: choice.plan,
       limits: choice.limits,
     });
-    if (fixed === undefined) return this.#describe(limits);
+    if (fixed === undefined) return this.#describeLimits(limits);
 
     // An override blocks the key or makes it unlimited, so no limit applies.
     return { name: entry.name, limits: [], shadow: isShadow(limits) };
@@ -142,8 +144,8 @@ export class PolicyEntries {
   }
 
   /**
-   * Returns entries with the same policies, and no default. They decide no requests, so their edits do not reach the
-   * stores. Both share a policy's overrides until one replaces it.
+   * Returns a copy on which edits can be tried out: it has no default policy, and its edits do not reach the stores.
+   * The copy and the original share a policy's table of overrides, until one of them replaces that policy.
    */
   copy(): PolicyEntries {
     const copy = new PolicyEntries(this.#options, { activate() {}, retire() {} });
@@ -164,6 +166,7 @@ export class PolicyEntries {
   /** Like set(), for a policy that the service or a dashboard has compiled. */
   setCompiled(name: string, compiled: CompiledPolicy): void {
     const current = this.#entries.get(name);
+    // If the policy is unchanged, it keeps the options from which it was compiled.
     const written = current?.compiled === compiled ? current.written : undefined;
     this.#install(name, { compiled, written });
   }
@@ -220,8 +223,8 @@ export class PolicyEntries {
     overrides.dropSomeEnded(this.#options.clock.now());
     this.#announceEdit([`${name}:${key}`]);
 
-    // The entry lists all units, so a new one needs a new entry. Its limits are the same objects, so other keys keep
-    // their cached denials.
+    // An entry lists all units of its policy, so we rebuild it if the overrides have brought a new unit. Its limits
+    // stay the same objects, so other keys keep their cached denials.
     if (overrides.units.size > unitsBefore) this.#install(name, entry);
   }
 
@@ -246,6 +249,7 @@ export class PolicyEntries {
     return compiled;
   }
 
+  /** Builds the entry of a policy, and puts it in force. */
   #install(name: string, forms: PolicyForms): void {
     const { compiled } = forms;
     if (compiled.limits.base.name !== name) {

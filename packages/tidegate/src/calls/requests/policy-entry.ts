@@ -23,7 +23,10 @@ export interface PolicyForms {
   readonly compiled: CompiledPolicy;
 }
 
-/** An entry is also the target of a request without a plan or an override. That saves an object for each. */
+/**
+ * A "target" (target.ts) has the limits that decide one request. Without a plan or an override, those are the policy's
+ * own. So an entry also has the fields of a target, which saves an object for each such request.
+ */
 export interface PolicyEntry extends PolicyForms, CountedTarget {
   readonly name: string;
   readonly coordination: CoordinationName;
@@ -63,12 +66,13 @@ export function createEntry(
   ]);
 
   return {
+    // The first four fields make it a target without an override.
     limits,
     fixed: undefined,
     override: undefined,
-    laterMs: undefined,
+    msUntilCostFits: undefined,
     name: limits.base.name,
-    direct: findDirect(limits, units),
+    direct: findDirectPolicy(limits, units),
     overrides,
     store,
     coordination,
@@ -81,11 +85,11 @@ export function createEntry(
 }
 
 /** A direct check touches only one counter, and returns the store's decision as it is. */
-function findDirect({ policies }: LimitSet, units: PolicyEntry["units"]): Policy | undefined {
+function findDirectPolicy({ policies }: LimitSet, units: PolicyEntry["units"]): Policy | undefined {
   if (policies.length !== 1) return undefined;
   const policy = policies[0]!;
 
-  // The decision of a named unit needs the policy's name, and that of a concurrency limit needs a shorter wait.
+  // For a unit, the store's decision says "chat/tokens" in place of "chat". For a permit, its wait must be shortened.
   const needsCorrection = policy.suffix !== "" || policy.hasPermits;
   // Under `blockFor`, a denial must block the key in every unit.
   const blocksOtherUnits = policy.blockUs > 0 && units.size > 1;

@@ -1,5 +1,7 @@
 // Validates a request, and finds its policy and the limits that apply to it. This file also catches mistakes in a cost
 // by unit, such as { tokns: 500 }, which would otherwise go uncounted.
+//
+// An `entry` is a policy as the application knows it. A `Policy` is the store's view: only the limits of one unit.
 
 import type { CheckRequest, Cost } from "../../limiter.ts";
 import { didYouMean, joinWords } from "../../options/options.ts";
@@ -46,8 +48,8 @@ export function resolve(
 
   let target = entries.target(entry, request, cost);
 
-  // If an override's limits are too small for the cost, `laterMs` is the time until other limits could allow it. A
-  // list is charged as one, so that time depends on the cost of all its requests for the key.
+  // Under an override, the target also tells how long a cost must wait that is too large for the override's limits. A
+  // list is charged as one. So if it has earlier requests for this key, we look again with the sum of their costs.
   if (target.override !== undefined && typeof cost === "number") {
     const earlierCost = sumCostsOfKey(earlier, entry, key);
     if (earlierCost > 0) target = entries.target(entry, request, cost + earlierCost);
@@ -70,12 +72,12 @@ export function rejectMisspeltUnit(
   const hasAllUnits = policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit));
   if (hasAllUnits) return;
 
-  const knownUnits = limitsOfAllUnits(resolved).map(({ unit }) => unit);
+  const knownUnits = listKnownUnits(resolved);
   const unknown = Object.keys(cost).find((unit) => !knownUnits.includes(unit));
   if (unknown === undefined) return;
 
-  const units = policies.map(({ unit }) => unit).filter((unit) => unit !== undefined);
-  throw requestError(field, `given in ${joinWords(units)}`, unknown, didYouMean(unknown, units));
+  const needed = namedUnitsOf(policies);
+  throw requestError(field, `given in ${joinWords(needed)}`, unknown, didYouMean(unknown, needed));
 }
 
 /** Warns if the first request has a cost by unit, although no policy of the call has any unit. */
@@ -103,14 +105,18 @@ function sumCostsOfKey(requests: readonly Resolved[], entry: PolicyEntry, key: s
 
 function knowsAnyUnit(resolved: Resolved): boolean {
   // The first test is only a shortcut, which usually saves building the whole list.
-  return resolved.target.limits.policies.some(hasUnit) || limitsOfAllUnits(resolved).some(hasUnit);
+  return resolved.target.limits.policies.some(hasUnit) || listKnownUnits(resolved).length > 0;
 }
 
 function hasUnit({ unit }: Policy): boolean {
   return unit !== undefined;
 }
 
-/** Returns the request's limits by unit, and those of the other plans and overrides of its policy. */
-function limitsOfAllUnits({ entry, target }: Resolved): Policy[] {
-  return [...target.limits.policies, ...entry.units.values()];
+/** Returns the units of the request's limits, and those of the other plans and overrides of its policy. */
+function listKnownUnits({ entry, target }: Resolved): string[] {
+  return namedUnitsOf([...target.limits.policies, ...entry.units.values()]);
+}
+
+function namedUnitsOf(policies: readonly Policy[]): string[] {
+  return policies.map(({ unit }) => unit).filter((unit) => unit !== undefined);
 }

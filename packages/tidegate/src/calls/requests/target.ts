@@ -26,8 +26,8 @@ export interface CountedTarget {
   readonly fixed: undefined;
   /** The key or pattern of the override that applies, if any. */
   readonly override: string | undefined;
-  /** Set if the override's limits are too small for the cost: milliseconds until others apply that could allow it. */
-  readonly laterMs: number | undefined;
+  /** Only if the override's limits can never allow the cost, but later ones can: the time until those apply. */
+  readonly msUntilCostFits: number | undefined;
 }
 
 /** An override blocks the key or makes it unlimited. */
@@ -48,6 +48,7 @@ interface PolicyRules extends CountedTarget {
   readonly choose: (choice: LimitChoice) => LimitSet;
 }
 
+/** A request, as steps 2 and 3 need it. */
 interface Query {
   readonly key: string;
   /** The result of step 1. */
@@ -81,15 +82,17 @@ export class TargetFinder {
   /** @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits. */
   find(policy: PolicyRules, request: KeyRequest, cost: Cost = 0): Target {
     const isChosen = hasChoice(request);
-    const hasExceptions = policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
-    if (!isChosen && !hasExceptions) return policy;
+    const hasOverridesOrGrants =
+      policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
+    if (!isChosen && !hasOverridesOrGrants) return policy;
 
     const chosen = isChosen ? policy.choose(request) : policy.limits;
     // Only overrides and grants depend on the time, so other requests save reading the clock.
-    const nowUs = hasExceptions ? this.#clock.now() : 0;
-    const target = this.#applyExceptions(policy, { key: request.key, chosen, cost, nowUs });
+    const nowUs = hasOverridesOrGrants ? this.#clock.now() : 0;
+    const target = this.#applyOverridesAndGrants(policy, { key: request.key, chosen, cost, nowUs });
 
-    if (chosen.base.partOf !== undefined) this.warnOfUnevenSplit(target.limits);
+    const isSplitAmongRegions = chosen.base.partOf !== undefined;
+    if (isSplitAmongRegions) this.warnOfUnevenSplit(target.limits);
     return target;
   }
 
@@ -100,14 +103,14 @@ export class TargetFinder {
   }
 
   /** Steps 2 and 3. */
-  #applyExceptions(policy: PolicyRules, query: Query): Target {
+  #applyOverridesAndGrants(policy: PolicyRules, query: Query): Target {
     const { overrides, plans } = policy;
     const { key, chosen, cost, nowUs } = query;
     const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
     const overridden = found?.effect?.over(chosen) ?? chosen;
     const limits = this.#grants.raise(overridden, key, nowUs);
     if (found === undefined) {
-      return { limits, fixed: undefined, override: undefined, laterMs: undefined };
+      return { limits, fixed: undefined, override: undefined, msUntilCostFits: undefined };
     }
 
     const { options } = found;
@@ -123,8 +126,10 @@ export class TargetFinder {
     const hasNoEffect = options.limits !== undefined && overridden === underPlan;
     if (hasNoEffect) this.#warnOfUnmatchedOverride(policy);
 
-    const laterMs = couldAllow(limits, cost) ? undefined : findLaterMs(policy, found, query);
-    return { limits, fixed: undefined, override: options.key, laterMs };
+    const msUntilCostFits = couldAllow(limits, cost)
+      ? undefined
+      : findMsUntilCostFits(policy, found, query);
+    return { limits, fixed: undefined, override: options.key, msUntilCostFits };
   }
 }
 
@@ -155,7 +160,7 @@ function createBlockedTarget(
 }
 
 /** Returns the time until limits apply that could allow the cost; undefined if none ever will. */
-function findLaterMs({ overrides }: PolicyRules, found: FoundOverride, query: Query) {
+function findMsUntilCostFits({ overrides }: PolicyRules, found: FoundOverride, query: Query) {
   const allowedFromUs = overrides.allowsFrom(query.key, found, query.cost, query.chosen);
   return Number.isFinite(allowedFromUs) ? msBetween(query.nowUs, allowedFromUs) : undefined;
 }

@@ -42,6 +42,7 @@ export interface Attempt {
   readonly id: string;
   readonly idSource: IdSource;
   readonly options: ReserveOptions | undefined;
+  /** Set for a job of schedule(), which asks again after a denial. */
   readonly waiter: WaiterHint | undefined;
 }
 
@@ -70,6 +71,7 @@ function findIdSource(options?: ReserveOptions, hints?: ReserveHints): IdSource 
   return hints?.newId === undefined ? "limiter" : "client";
 }
 
+/** @throws TidegateError INVALID_REQUEST for an invalid `ttl`. */
 export function readTerms({ id, parts, options }: Attempt): HoldTerms {
   const permitTtlUs = findPermitTtlUs(parts);
   const ttlUs = readDurationUs("ttl", options?.ttl, Math.max(DEFAULT_TTL_MS, permitTtlUs / 1_000));
@@ -83,12 +85,15 @@ export function readTerms({ id, parts, options }: Attempt): HoldTerms {
 export function hold(attempt: Attempt, terms: HoldTerms): Awaitable<Outcome[]> {
   const { list, parts, id, idSource, waiter } = attempt;
   const { recordTtlUs: ttlUs, takesPermits } = terms;
+
+  // Only a caller's id can belong to an earlier call. But a client's call may arrive twice, so its permit may exist.
   const isFirstUse = idSource !== "caller";
+  const isPermitNew = idSource === "limiter";
 
   return take(parts, {
     record: ttlUs === undefined ? undefined : { id, ttlUs, fresh: isFirstUse, holds: true },
     permit: takesPermits ? id : undefined,
-    freshPermit: idSource === "limiter",
+    freshPermit: isPermitNew,
     isOnce: isFirstUse,
     waiter: waiter && prepareWaiterTake(list, waiter),
   });
@@ -100,7 +105,7 @@ export function conclude({ list, waiter }: Attempt, terms: ReservationTerms, out
   return buildReservation(list, reportDecision(list), terms, outcomes);
 }
 
-/** Under `blockFor`, a denial blocks the key. That must not happen to a caller who is going to ask again. */
+/** Turns off `blockFor` in these parts, for a caller who is going to ask again. Its denial must not block the key. */
 export function deferBlocks(parts: readonly CallPart[]): void {
   for (const part of parts) part.policy = withoutBlockFor(part.policy);
 }

@@ -26,16 +26,21 @@ export function buildReservation(
   const holding = decision.allowed ? list.parts.filter((part) => wasCharged(part.decision)) : [];
   if (holding.length === 0) return buildEmptyReservation(list, decision, id);
 
+  const permitTtlMs = findPermitLeftMs(holding, outcomes);
+  const ttlMs = recordTtlUs === undefined ? permitTtlMs : recordTtlUs / 1_000;
+  return { ...decision, id, requests: copyRequests(list), ttlMs, permitTtlMs };
+}
+
+/** Returns the time until the first permit of these parts expires; 0 if they hold none. */
+function findPermitLeftMs(holding: readonly CallPart[], outcomes: readonly Outcome[]): number {
   // A retry under the same id finds its permit held already, with only the rest of its ttl.
-  let permitLeftUs = findPermitTtlUs(holding);
+  let leftUs = findPermitTtlUs(holding);
   for (const { held } of outcomes) {
-    permitLeftUs = Math.min(permitLeftUs, held?.leftUs ?? permitLeftUs);
+    leftUs = Math.min(leftUs, held?.leftUs ?? leftUs);
   }
 
   // Round down, but not to 0, which would mean that no permit is held.
-  const permitTtlMs = permitLeftUs === 0 ? 0 : Math.max(Math.floor(permitLeftUs / 1_000), 1);
-  const ttlMs = recordTtlUs === undefined ? permitTtlMs : recordTtlUs / 1_000;
-  return { ...decision, id, requests: copyRequests(list), ttlMs, permitTtlMs };
+  return leftUs === 0 ? 0 : Math.max(Math.floor(leftUs / 1_000), 1);
 }
 
 /** Returns a reservation that holds nothing, as after a denial. */
@@ -48,7 +53,7 @@ export function copyRequests({ requests }: PartList): CheckRequest[] {
   return requests.map(({ request }) => ({ ...request }));
 }
 
-/** Whether an allowed decision has taken its cost. It has not if only an outage or shadow mode allowed it. */
+/** Whether an allowed decision has taken its cost. One that only an outage or shadow mode allowed has taken nothing. */
 export function wasCharged(decision: Decision | undefined): boolean {
   return decision !== undefined && isCounted(decision) && !decision.shadow;
 }

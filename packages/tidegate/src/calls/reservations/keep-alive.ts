@@ -17,12 +17,14 @@ export function keepAlive(
   reservation: Reservation,
   lost: AbortController,
 ): () => void {
-  // Its key may be unlimited, for example.
+  // There is nothing to extend if the key is unlimited, for example.
   if (holdsNothing(reservation)) return () => {};
 
   const ttlMs = shortestTtlMs(reservation);
   const intervalMs = Math.max(Math.floor(ttlMs / EXTENSIONS_PER_TTL), 1);
   let isStopped = false;
+
+  // Two timers run. The expiry reports the loss, unless an extension succeeds first and replaces it with a later one.
   let cancelExpiry = timer.after(ttlMs, reportLoss);
   let cancelNextExtension = timer.after(intervalMs, extend);
 

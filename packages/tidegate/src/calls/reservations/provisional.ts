@@ -32,19 +32,20 @@ export function reserveProvisionally(
     }
     if (mayBlock && parts.some(denies)) {
       // If this returns a promise, the promise of the whole call adopts it.
-      return decideAgain(attempt, hints) as Reservation;
+      return decideWithBlockFor(attempt, hints) as Reservation;
     }
     return conclude(attempt, terms, outcomes);
   });
 }
 
 /** Repeats a denied attempt with `blockFor` in force. It needs a new id, or the store would only replay the denial. */
-function decideAgain(first: Attempt, hints: ReserveHints): Awaitable<Reservation> {
+function decideWithBlockFor(first: Attempt, hints: ReserveHints): Awaitable<Reservation> {
   const list = recreateParts(first.list, hints);
   const second = createAttempt(list, { ttl: first.options?.ttl });
   const terms = readTerms(second);
 
   return andThen(hold(second, terms), (outcomes) => {
+    // If we have generated the first id, nobody knows it, and the second attempt simply replaces the first.
     if (first.idSource === "limiter") return conclude(second, terms, outcomes);
 
     const decision = buildListDecision(list);
@@ -70,6 +71,7 @@ function lacksOnlyPermits(parts: readonly CallPart[]): boolean {
   return denied.length > 0 && denied.every(({ policy, decision }) => lacksPermit(policy, decision));
 }
 
+/** Returns new parts for the same requests, without decisions and with `blockFor` in force. */
 function recreateParts(list: PartList, hints: ReserveHints): PartList {
   const requests = copyRequests(list);
   return createParts(list.context, list.isList ? requests : requests[0]!, hints);

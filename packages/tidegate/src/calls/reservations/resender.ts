@@ -19,11 +19,13 @@ const BATCH_SIZE = 100;
 /** For a reservation that comes without its `ttlMs`. */
 const DEFAULT_TTL_MS = 60_000;
 
-const DEFAULT_MAX_BYTES = 2 ** 25;
+const DEFAULT_MAX_BYTES = 32 * 1024 * 1024;
 /** The memory for the settlement of one request with eight units, without its strings. */
 const REQUEST_BYTES = 2_400;
 /** The memory for each limit that a request brings itself. */
 const LIMIT_BYTES = 3_000;
+/** The memory for each character of a request's strings. */
+const CHARACTER_BYTES = 4;
 
 const SETTLEMENT_LOST: Warning = {
   code: "TIDEGATE_SETTLEMENT_LOST",
@@ -51,7 +53,7 @@ export class Resender {
   /** By the name of the reservation, in the order of the next round. */
   readonly #pending = new Map<string, PendingSettlement>();
   #pendingBytes = 0;
-  /** Set while a round is planned or running. */
+  /** Cancels the timer of the next round. It stays set while that round runs, so that no second one is planned. */
   #cancelRound: (() => void) | undefined;
   #isClosed = false;
 
@@ -70,6 +72,7 @@ export class Resender {
   ): Settlement | Promise<Settlement> {
     // Only the first settlement of a reservation counts. If that is still pending, send it in place of this one.
     const answer = this.#resendIfPending(held) ?? send();
+    // A store in memory answers at once, and is never unavailable.
     if (!("then" in answer)) return answer;
 
     return answer.catch((error) => {
@@ -169,10 +172,10 @@ export class Resender {
   }
 }
 
-/** The caller controls the length of every string in a request, even the names of units that no limit has. */
+/** Counts every string of the request, because the caller controls their length, even that of an unknown unit. */
 function estimateBytes({ policy, key, cost, plan, limits }: CheckRequest): number {
   const characters = JSON.stringify([policy, key, cost, plan, limits]).length;
-  return REQUEST_BYTES + 4 * characters + LIMIT_BYTES * (limits?.length ?? 0);
+  return REQUEST_BYTES + CHARACTER_BYTES * characters + LIMIT_BYTES * (limits?.length ?? 0);
 }
 
 /** Identifies a reservation. Its id alone is unique only for one policy and key. */

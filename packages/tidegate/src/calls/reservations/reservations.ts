@@ -1,7 +1,7 @@
 // Limiter.reserve(), for work whose cost is known only afterwards. It takes an estimate of the units, and the permits
 // of concurrency limits, and holds both until the reservation is settled (settlements.ts).
 //
-// Our own callers pass hints, if a denial is not their last word:
+// Two of our own callers ask again after a denial, and say so in a hint:
 //
 //   waiter         a job of schedule(), which waits for its turn after any denial
 //   awaitsPermit   a middleware, which asks again shortly if only permits are lacking
@@ -34,6 +34,7 @@ export function createReservations(context: CallContext): Reservations {
     reserve: (requests, options, hints) =>
       context.calls.run<Reservation>("reserve", options, () => {
         const answer = reserve(createParts(context, requests, hints), options, hints);
+        // A caller who has chosen the id can still settle after an abort.
         if (options?.signal === undefined || options.id !== undefined) return answer;
         return releaseIfAborted(calls, Promise.resolve(answer), options.signal);
       }),
@@ -52,6 +53,7 @@ function reserve(
   const attempt = createAttempt(list, options, hints);
   const { parts, waiter } = attempt;
 
+  // A job that has given up behind others takes nothing. It calls only to have its denial reported.
   if (waiter?.deniedBy !== undefined) {
     deferBlocks(parts);
     return answerGivenUp(list, waiter, attempt.id);
@@ -60,6 +62,7 @@ function reserve(
     return reserveProvisionally(attempt, hints);
   }
 
+  // Under `blockFor`, a denial blocks the key. That must not happen to a job that only waits for its turn.
   if (waiter) deferBlocks(parts);
   const terms = readTerms(attempt);
   return andThen(hold(attempt, terms), (outcomes) => conclude(attempt, terms, outcomes));

@@ -38,7 +38,7 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
   if (!holdsNothing(held)) {
     for (const request of list.requests) list.addOtherUnits(request);
   }
-  applyUsed(list, used);
+  setUsedInParts(list, used);
 
   // If the store is unavailable, the resender calls this again later.
   const send = () =>
@@ -48,15 +48,16 @@ export function settle(context: CallContext, held: Held, used: Used): Awaitable<
       reportCrossed(context.telemetry, decision);
       return { ...decision, settled, pending: false };
     });
-  return context.resender.settle(held, send, () => failOpen(list));
+  return context.resender.settle(held, send, () => buildUnansweredDecision(list));
 }
 
 export function extend(context: CallContext, held: Held): Awaitable<boolean> {
   const list = rebuildParts(context, held);
+  // An override may block one of the keys by now, or make them all unlimited.
   if (list.isBlocked) return false;
   if (isUnlimited(list)) return true;
 
-  // The parts may be in several stores or Cluster slots. One in which nothing is held cannot have lost anything.
+  // The parts form a group for each store or Cluster slot. Each group that holds anything must confirm the extension.
   const holding = findHoldingParts(list, held);
   const isIntact = ({ parts, outcome }: AnsweredGroup) =>
     outcome.done || !parts.some((part) => holding.has(part));
@@ -95,11 +96,13 @@ function isUnlimited({ requests }: PartList): boolean {
   return requests.every(({ target }) => target.fixed?.allowed === true);
 }
 
-/** A request holds nothing if an override decides it, in shadow mode, or if its store did not answer. */
+/** Returns the parts that the reservation has charged. */
 function findHoldingParts({ requests }: PartList, held: MaybeReservation): Set<CallPart> {
   const holding = requests.filter(({ target, parts }, index) => {
+    // A request holds nothing if an override decides it, or in shadow mode.
     if (target.fixed || parts[0]!.policy.shadow) return false;
 
+    // The public `parts` of a reservation are the decisions of its requests. They show if a store did not answer.
     const decision = held.parts?.[index];
     return !decision || wasCharged(decision);
   });
@@ -119,7 +122,7 @@ function sendCommand(
 }
 
 /** Returns the decision of a settlement that has no answer, with the numbers of unused keys. */
-function failOpen(list: PartList): Decision {
+function buildUnansweredDecision(list: PartList): Decision {
   const decisions = new Map(
     list.parts.map((part) => [part, createFailOpen(part.policy, part.key, 0, 0)]),
   );
@@ -147,7 +150,7 @@ function validateUsed({ requests }: PartList, used: Used): void {
  * Sets `used` in each part whose true cost is given. If several requests share a part, it gets their sum, in which a
  * request without a true cost counts with its estimate.
  */
-function applyUsed({ requests }: PartList, used: Used): void {
+function setUsedInParts({ requests }: PartList, used: Used): void {
   const sums = new Map<CallPart, number>();
 
   for (const [index, { request, parts }] of requests.entries()) {

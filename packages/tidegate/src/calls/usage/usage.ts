@@ -20,6 +20,7 @@ import { createParts, type PartList } from "../requests/parts.ts";
 import type { PolicyEntry } from "../requests/policy-entry.ts";
 import { hasChoice } from "../requests/target.ts";
 
+/** What the store knows about one part. */
 interface PartReading extends PartUsage {
   readonly part: CallPart;
   readonly isBlocked: boolean;
@@ -37,7 +38,7 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const { entry, key, target, parts } = list.requests[0]!;
   if (isOnCredit(parts)) throw onCreditError(entry);
 
-  // If an override blocks the key or makes it unlimited, `fixed` is its decision. A block has a limit of 0.
+  // If an override blocks the key or makes it unlimited, `fixed` is its decision. Only a block has a limit of 0.
   const { fixed, limits } = target;
   const isUnlimited = fixed !== undefined && fixed.limit > 0;
   const usages = withGranted(
@@ -101,17 +102,18 @@ export async function readKey(list: PartList): Promise<KeyReading> {
 /** Reads the key again, under the first stored choice whose part still has a count. */
 async function readUnderStoredChoice(
   asked: PartList,
-  firstReadings: readonly PartReading[],
+  earlierReadings: readonly PartReading[],
 ): Promise<KeyReading | undefined> {
-  for (const first of firstReadings) {
-    const list = withChoice(asked, first.chosen);
+  for (const earlier of earlierReadings) {
+    const list = withChoice(asked, earlier.chosen);
     if (list === undefined) continue;
 
     const readings = await readParts(list.parts);
-    const second = readings.find(({ part }) => part.policy.name === first.part.policy.name);
+    const reread = readings.find(({ part }) => part.policy.name === earlier.part.policy.name);
 
-    // Either reading may show the count. After an upgrade, only that of the policy's own limits may be left.
-    const isCurrent = isStillStored(first) || (second !== undefined && isStillStored(second));
+    // Either reading of the part may show the count. After an upgrade, only the count under the policy's own limits
+    // may be left.
+    const isCurrent = hasAnyCount(earlier) || (reread !== undefined && hasAnyCount(reread));
     if (isCurrent) return { list, readings };
   }
   return undefined;
@@ -146,8 +148,8 @@ function hasCurrentUnits({ limits }: PartReading): boolean {
   return limits.some(({ used, held }) => used + held > 0);
 }
 
-/** A store also keeps a key for the total of its previous period, under `keepPrevious`. */
-function isStillStored(reading: PartReading): boolean {
+/** Whether the part has current units, or the total of its previous period, which `keepPrevious` keeps. */
+function hasAnyCount(reading: PartReading): boolean {
   const hasPreviousTotal = reading.limits.some(({ previous }) => previous);
   return hasCurrentUnits(reading) || hasPreviousTotal;
 }

@@ -17,7 +17,7 @@ export class JobReservation {
   readonly #lost: AbortController;
   #stopExtending: () => void;
   #hasStarted = false;
-  /** Set while the work settles the reservation itself, and once it has done so. Resolves with whether it succeeds. */
+  /** A settlement that the work has begun itself. It resolves with whether it succeeds, and is cleared if it fails. */
   #settledByWork: Promise<boolean> | undefined;
 
   /** Begins to extend the reservation, and aborts `lost` if it expires nevertheless. */

@@ -26,7 +26,8 @@ export function isReported(decision: Decision, waiter: WaiterHint | undefined): 
 
   if (!keepsWaiting(decision, waiter)) return true;
 
-  // The job waits on. That must hide neither a crossed threshold, nor an outage or overload at its first denial.
+  // The job waits on. Its denial is still reported if it has crossed a threshold, or is the first and shows an outage
+  // or overload, in which the store has counted nothing.
   const isFirstDenial = waiter.deniedMs === undefined;
   return decision.crossed !== undefined || (isFirstDenial && !isCounted(decision));
 }

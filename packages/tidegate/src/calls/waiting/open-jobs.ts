@@ -32,7 +32,7 @@ export class OpenJobs {
   /** By the name of a wait queue: how many of its jobs hold permits. */
   readonly #permitHolders = new Map<string, number>();
   /** All jobs, including those that still wait for their turn. */
-  #count = 0;
+  #jobCount = 0;
   /** Set once the limiter is closing. Resolves when the last job has left. */
   #drained: Resolvers<void> | undefined;
 
@@ -44,12 +44,12 @@ export class OpenJobs {
   /** Counts a new job until leave(). Throws if it is cancelled already. */
   enter(job: Job): void {
     this.throwIfCancelled(job);
-    this.#count += 1;
+    this.#jobCount += 1;
   }
 
   leave(): void {
-    this.#count -= 1;
-    if (this.#count === 0) this.#drained?.resolve();
+    this.#jobCount -= 1;
+    if (this.#jobCount === 0) this.#drained?.resolve();
   }
 
   /** Throws if the job must not start: its signal has aborted, or the limiter is closing. */
@@ -66,7 +66,7 @@ export class OpenJobs {
     const held = new JobReservation(this.#context, reservation, lost);
     this.#reserved.set(reservation.id, { job, held });
 
-    // With `retry: false`, the job has never been in a wait queue.
+    // The jobs in its queues may be waiting for its permits. With `retry: false`, it has never been in a wait queue.
     const blocksItsQueues = options.retry !== false && holdsPermits(reservation);
     if (blocksItsQueues) this.#addPermitHolders(waiter, 1);
     try {
@@ -79,7 +79,7 @@ export class OpenJobs {
       if (blocksItsQueues) {
         this.#addPermitHolders(waiter, -1);
         // Wake the next job now, so that it asks right behind the settlement, in the same round trip.
-        this.#queues.wake(waiter.names.map(keyOfQueue));
+        this.#queues.wake(waiter.queueNames.map(keyOfQueue));
       }
       await this.#endReservation(reservation.id);
     }
@@ -92,6 +92,7 @@ export class OpenJobs {
     this.#reserved.get(settled?.id)?.held.followSettlement(result);
   }
 
+  /** Returns how many jobs from this wait queue hold permits of a concurrency limit. */
   countPermitHolders(queueName: string): number {
     return this.#permitHolders.get(queueName) ?? 0;
   }
@@ -99,12 +100,12 @@ export class OpenJobs {
   /** Cancels the jobs that have not started, and waits for the others. Returns undefined if there are no jobs. */
   drain(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> | undefined {
     this.#drained = withResolvers();
-    if (this.#count === 0) return undefined;
+    if (this.#jobCount === 0) return undefined;
 
     // A job may have its reservation, but still sleep until its slot in a leaky bucket.
     for (const { job } of this.#reserved.values()) job.waiter.sleeper.wake();
 
-    // Work takes real time, whatever the limiter's timer is. A timeout of 0 must also work under fake timers.
+    // Work takes real time, so we use the system's timer. A timeout of 0 uses none, and so works under fake timers too.
     const waited =
       timeoutMs === 0
         ? Promise.resolve()
@@ -112,6 +113,7 @@ export class OpenJobs {
     return waited.then(() => this.#abortRemaining(timeoutMs, warn));
   }
 
+  /** Aborts the work that still runs after the timeout of close(), and ends all reservations. */
   #abortRemaining(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> {
     const ids = [...this.#reserved.keys()];
     const running = [...this.#reserved.values()].filter(({ held }) => held.hasStarted);
@@ -145,8 +147,8 @@ export class OpenJobs {
     stopListening?.();
   }
 
-  #addPermitHolders({ names }: Waiter, change: 1 | -1): void {
-    for (const name of names) {
+  #addPermitHolders({ queueNames }: Waiter, change: 1 | -1): void {
+    for (const name of queueNames) {
       const count = this.countPermitHolders(name) + change;
       if (count > 0) {
         this.#permitHolders.set(name, count);

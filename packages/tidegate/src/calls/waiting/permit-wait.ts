@@ -14,7 +14,7 @@ import type { QueueHints, ReserveHints } from "../../policy/hints.ts";
 import { toRequestList } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 
-/** In real time, whatever the limiter's timer is, because the release is on its way through a network. */
+/** The pauses between the tries. They pass in real time, because the release is on its way through a network. */
 const PAUSES_MS = [3, 12, 30];
 
 /** Under the hint `awaitsPermit`, a denial for lack of permits is provisional: it is not reported, nor final. */
@@ -32,23 +32,24 @@ const waitingRequestsOf = memoize((_: Limiter) => new WaitingRequests());
 
 /**
  * Reserves by calling `ask`. If only permits are lacking, it asks again, three times within about 50 ms.
- * @param ask must call `stopWaiting` before it runs any work, because a running request no longer counts as waiting.
+ * @param ask makes one try. With the hint `awaitsPermit`, its denial may be provisional; without, it is final. If it
+ * runs any work, it must call `stopWaiting` first, because a running request no longer counts as waiting.
  */
 export async function awaitPermit<Result extends MaybeProvisional>(
   limiter: Limiter,
   requests: Requests,
   ask: (hints?: ReserveHints, stopWaiting?: () => void) => Promise<Result>,
 ): Promise<Result> {
-  // A Cloudflare Worker may cancel a request without notice, and it would stay counted. So requests share no counts.
+  // A Cloudflare Worker may cancel a request without notice, which would stay counted. So there, each counts alone.
   const waiting = IS_WORKER ? new WaitingRequests() : waitingRequestsOf(limiter);
-  if (waiting.isAnyFull(requests)) return ask();
+  if (waiting.isAnyKeyFull(requests)) return ask();
 
   let decision = await ask({ awaitsPermit: true });
   if (!decision.provisional) return decision;
 
-  // Others may have begun to wait meanwhile. Asking without the hint gives a final decision.
+  // Others may have begun to wait meanwhile.
   const denied = toRequestList(requests)[findDeniedIndex(decision)]!;
-  if (waiting.isAnyFull(denied)) return ask();
+  if (waiting.isAnyKeyFull(denied)) return ask();
 
   const stopWaiting = waiting.add(denied, decision.limit);
   try {
@@ -91,31 +92,31 @@ export function scheduleSoon(
 class WaitingRequests {
   readonly #byKey = new Map<string, { count: number; readonly limit: number }>();
 
-  isAnyFull(requests: Requests): boolean {
+  isAnyKeyFull(requests: Requests): boolean {
     if (this.#byKey.size === 0) return false;
 
     return toRequestList(requests).some((request) => {
-      const waiting = this.#byKey.get(nameOf(request));
+      const waiting = this.#byKey.get(policyAndKeyOf(request));
       return waiting !== undefined && waiting.count >= waiting.limit;
     });
   }
 
   /** Counts a request until the returned function is first called. */
   add(request: CheckRequest, limit: number): () => void {
-    const name = nameOf(request);
+    const name = policyAndKeyOf(request);
     const waiting = getOrCreate(this.#byKey, name, () => ({ count: 0, limit }));
     waiting.count += 1;
 
-    let isCounted = true;
+    let isWaiting = true;
     return () => {
-      if (!isCounted) return;
-      isCounted = false;
+      if (!isWaiting) return;
+      isWaiting = false;
       waiting.count -= 1;
       if (waiting.count === 0) this.#byKey.delete(name);
     };
   }
 }
 
-function nameOf({ policy, key }: CheckRequest): string {
+function policyAndKeyOf({ policy, key }: CheckRequest): string {
   return `${policy}:${key}`;
 }

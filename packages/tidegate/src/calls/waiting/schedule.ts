@@ -34,10 +34,10 @@ import { createSystemId } from "../../runtime/system.ts";
 import { readDurationUs } from "../reservations/attempt.ts";
 import { type Job, OpenJobs } from "./open-jobs.ts";
 import { keyOfQueue, queueNameOf } from "./queues/queue-name.ts";
-import { Sleeper } from "./sleeper.ts";
-import { awaitTurn, type TurnContext } from "./turn-search.ts";
 import { createWaiter } from "./queues/wait-queue.ts";
 import { WaitQueues } from "./queues/wait-queues.ts";
+import { Sleeper } from "./sleeper.ts";
+import { awaitTurn, type TurnContext } from "./turn-search.ts";
 
 export interface ScheduleTime {
   readonly timer: Timer;
@@ -65,7 +65,7 @@ export class JobScheduler {
     this.#context = { calls, timer, clock, queues, jobs, isShared, limiterId };
   }
 
-  /** See Limiter.schedule(). The hints apply only with `retry: false`. */
+  /** See Limiter.schedule(). With `retry: false`, our middlewares may add hints for its one call of `reserve`. */
   async schedule(
     requests: Requests,
     work?: Work<unknown>,
@@ -87,8 +87,8 @@ export class JobScheduler {
   }
 
   /**
-   * Follows a settlement, because a waiting job may need the units or permits that it frees. Call it when the
-   * settlement begins, and use its result in place of `result`.
+   * Wakes the jobs that wait for a reservation's keys once it is settled, because that may free units or permits.
+   * @param result of a settlement that has just begun. Use the returned promise in its place.
    */
   followSettlement<Result>(held: Held, result: Promise<Result>): Promise<Result> {
     const { jobs, queues } = this.#context;
@@ -106,19 +106,19 @@ export class JobScheduler {
     this.#context.queues.wake(keys);
   }
 
-  /** Rejects the jobs that have not started from now on, and waits for the others. Returns undefined without jobs. */
+  /** For close(): lets no further job start, and waits for the running ones. Returns undefined if there are no jobs. */
   drain(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> | undefined {
     return this.#context.jobs.drain(timeoutMs, warn);
   }
 
   #createJob(requests: Requests, options: ScheduleOptions): Job {
-    const names = readQueueNames(requests);
+    const queueNames = readQueueNames(requests);
     const maxWaitUs = readMaxWaitUs(options);
     const nowUs = this.#context.clock.now();
     const waiter = createWaiter({
       arrival: this.#nextArrival++,
       requests: toRequestList(requests),
-      names,
+      queueNames,
       isList: isList(requests),
       ttl: options.ttl,
       sinceUs: nowUs,

@@ -18,15 +18,17 @@ import {
 } from "../../policy/hints.ts";
 import { toRequestList } from "../../policy/request.ts";
 import type { Reservations } from "../reservations/reservations.ts";
-import type { Reply } from "./queues/calls-in-flight.ts";
 import { startHeartbeat } from "./heartbeat.ts";
 import { keepsWaiting } from "./keeps-waiting.ts";
 import { type Job, wakeOnAbort } from "./open-jobs.ts";
-import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
+import type { Reply } from "./queues/calls-in-flight.ts";
 import { timeLeftMs } from "./queues/wait-queue.ts";
+import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
 
 /** The maximum number of waiting jobs in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;
+/** When a job that is denied for that reason should try again. */
+const OVERLOAD_RETRY_MS = 1_000;
 
 /** The longest pause under a leaky bucket. Its rate may be raised elsewhere, as in the service. */
 const MAX_PACED_PAUSE_MS = 1_000;
@@ -35,8 +37,9 @@ export interface TurnContext extends WaitContext {
   readonly calls: Reservations & Pick<Limiter, "describe">;
 }
 
-/** A call after whose denial the job keeps waiting. */
+/** A call that was denied, after which the job keeps waiting. */
 interface DeniedCall {
+  /** How the call has described the job's wait to the store. */
   readonly hint: WaiterHint;
   readonly reply: Reply;
   readonly denial: Decision;
@@ -76,6 +79,7 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
   for (;;) {
     const isLastTry = isFull || (await awaitSendTime(context, job)) === "too-late";
     if (isLastTry) {
+      // The queue knows the last denial of a job ahead, and may have marked this one as late because of it.
       const denialAhead = waiter.late?.denial ?? waiter.queue?.outlook.denial;
       if (denialAhead !== undefined) return giveUp(context, job, denialAhead);
       // Nobody ahead has been denied, so the limits may have room for this job too. It asks once, on its own.
@@ -85,9 +89,10 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
     waiter.sleeper.clearWakeUp();
     const hint = history.createHint({ isLastTry });
     const reply = await askThroughQueue(context, job, hint);
+    // An equal job has got the answer to this call, so ask again.
     if (reply === undefined) continue;
 
-    // The fields that we drop here are for the queue. The caller must not see them.
+    // The answer also has numbers from which the queue plans its calls. The caller must not see those.
     const { room, restMs, stepUnits, stepUs, ...decision } = reply.answer;
     if (decision.allowed) {
       waiter.queue?.recordReply(waiter, reply);
@@ -98,11 +103,8 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
       return decision;
     }
 
-    const { queueName, sleepMs } = requeue(context, job, history, {
-      hint,
-      reply,
-      denial: decision,
-    });
+    const deniedCall = { hint, reply, denial: decision };
+    const { queueName, sleepMs } = requeue(context, job, history, deniedCall);
     await waiter.sleeper.sleep(timer, sleepMs);
     history.recordSleep(queueName, reply.answeredUs);
   }
@@ -117,18 +119,21 @@ async function awaitSendTime(context: TurnContext, job: Job): Promise<"may-ask" 
     jobs.throwIfCancelled(job);
     if (waiter.late) return "too-late";
 
+    // The oldest job waits only for the best moment to send. Any other waits for those ahead: Infinity until woken.
     const nowUs = clock.now();
     const behindOthersMs = (queues.lineUp(waiter, nowUs) - nowUs) / 1_000;
     const isOldest = queues.findOlderHead(waiter) === undefined;
     const waitMs = isOldest ? waiter.queue!.pacer.holdBackMs(nowUs) : behindOthersMs;
     const sleepMs = Math.min(waitMs, timeLeftMs(waiter, clock));
+
+    // No sleep remains if the job is due, or if its `maxWait` has ended. It may ask unless others still hold it up.
     if (sleepMs <= 0) return behindOthersMs === 0 ? "may-ask" : "too-late";
 
     await waiter.sleeper.sleep(timer, Number.isFinite(sleepMs) ? Math.ceil(sleepMs) : undefined);
   }
 }
 
-/** Returns undefined if the job must ask again, because an equal job got its answer; see calls-in-flight.ts. */
+/** Resolves with the reply, or with undefined if an equal job has got that; see queues/calls-in-flight.ts. */
 function askThroughQueue(context: TurnContext, job: Job, hint: WaiterHint) {
   const { queues, clock } = context;
   const askedUs = clock.now();
@@ -146,7 +151,7 @@ function requeue(context: TurnContext, job: Job, history: WaitHistory, call: Den
   const index = findDeniedIndex(denial);
   const algorithm = findDenyingAlgorithm(context, waiter.requests[index]!, denial);
 
-  const queue = queues.join(waiter, waiter.names[index]!);
+  const queue = queues.join(waiter, waiter.queueNames[index]!);
   queue.recordDenial(waiter, denial.parts?.[index] ?? denial, reply);
   history.recordDenial(queue.name, denial.limitName, reply.answeredUs);
   jobs.throwIfCancelled(job);
@@ -159,9 +164,9 @@ function requeue(context: TurnContext, job: Job, history: WaitHistory, call: Den
       : history.planPauseForUnits(denial, hint);
   const dueMs = Math.min(pauseMs, queue.pacer.msUntilNextCall(reply.answeredUs));
 
-  // The store demands a minimum from a job that had to yield to an older one. And even an exact wait has a maximum,
-  // because a reset or a raised limit may end it early.
+  // If the job had to yield to an older one, its answer demands a minimum pause.
   const minMs = reply.answer.restMs ?? 0;
+  // Even an exact wait has a maximum, because a reset or a raised limit may end it early.
   const maxMs = algorithm === "leaky-bucket" ? MAX_PACED_PAUSE_MS : MAX_KEEP_MS;
   const sleepMs = Math.min(Math.max(dueMs, minMs), maxMs, timeLeftMs(waiter, clock));
   return { queueName: queue.name, sleepMs: Math.max(Math.ceil(sleepMs), 1) };
@@ -170,9 +175,10 @@ function requeue(context: TurnContext, job: Job, history: WaitHistory, call: Den
 /** Ends the wait of a job that is behind others, with the denial that one of them got. */
 async function giveUp(context: TurnContext, job: Job, denial: Decision): Promise<Decision> {
   const { waiter } = job;
-  const request = waiter.requests[waiter.names.indexOf(waiter.queue!.name)]!;
+  const request = waiter.requests[waiter.queueNames.indexOf(waiter.queue!.name)]!;
   context.queues.leave(waiter);
 
+  // The time until its turn would have come: from the queue's forecast if there is one, or else from the denial.
   const turnMs = waiter.late
     ? Math.max(Math.ceil((waiter.late.turnUs - context.clock.now()) / 1_000), 1)
     : denial.retryAfterMs!;
@@ -201,7 +207,10 @@ function findDenyingAlgorithm({ calls }: TurnContext, request: CheckRequest, den
 function createOverloadDenial(requests: Requests): Decision {
   const { policy = "", key } = toRequestList(requests)[0]!;
   return {
-    ...createBlocked(policy, countedKey(key), { retryMs: 1_000, leftMs: 1_000 }),
+    ...createBlocked(policy, countedKey(key), {
+      retryMs: OVERLOAD_RETRY_MS,
+      leftMs: OVERLOAD_RETRY_MS,
+    }),
     limitName: "schedule",
     source: "overload",
   };

@@ -21,9 +21,11 @@ import {
 import { findDenyingStep, type Step } from "./queues/forecast.ts";
 import { measureRoom, type Room } from "./queues/room.ts";
 
-/** A job that had to yield pauses for at most a sixth of its wait so far, so that younger jobs rarely pass it. */
+// A job that had to yield to an older one backs off. Three numbers bound that pause:
+
+/** At most a sixth of its wait so far, so that younger jobs rarely pass it. */
 const WAIT_PER_BACKOFF = 6;
-/** The pause is also at most 20 times the denial's time to retry, so that it does not slow down a fast limit. */
+/** At most 20 times the denial's time to retry, so that it does not slow down a fast limit. */
 const MAX_BACKOFF_IN_RETRIES = 20;
 const MAX_BACKOFF_MS = 1_000;
 
@@ -44,7 +46,7 @@ export function answerWaiter(
   const decision = reportDecision(withoutDelays(list), waiter);
   if (!decision.allowed) return answerDenial(list, waiter, decision, terms.id);
 
-  // A waiter without an id has the limiter to itself, which answers at once. Its queue gains nothing from the room.
+  // A waiter has no id if nobody shares its counts. Those are then in memory, where asking together saves no time.
   const reservation = buildReservation(list, decision, terms, outcomes);
   if (!waiter.id) return reservation;
   return { ...reservation, room: list.requests.map(({ parts }) => measureRoom(parts)) };
@@ -56,6 +58,7 @@ export async function answerGivenUp(
   waiter: WaiterHint,
   id: string,
 ): Promise<Reservation> {
+  // The name of the limit for which the job has waited, and the time until its turn would have come.
   const { deniedBy = "", turnMs = 0 } = waiter;
   const decisions = new Map(await peekParts(list.parts));
 
@@ -78,15 +81,16 @@ function answerDenial(
   const { parts } = list.requests[findDeniedIndex(denial)]!;
   const answer = { ...buildEmptyReservation(list, denial, id), ...findDenyingStep(parts, denial) };
 
-  // A job backs off only if it is behind at every key that denied it. Elsewhere it must renew its position.
+  // A job backs off only if every key that denied it has an older waiter. Where it is the oldest itself, it must ask
+  // again in time, or the store forgets that.
   const denied = list.parts.filter(denies);
-  const isBehindEverywhere = denied.length > 0 && denied.every(isBehind);
+  const isBehindEverywhere = denied.length > 0 && denied.every(hasOlderWaiter);
   if (!isBehindEverywhere) return answer;
   return { ...answer, restMs: drawBackoffMs(waiter, denial, list.context.random) };
 }
 
-/** A store adds this field to its denial if the key has an older waiter. */
-function isBehind({ decision }: CallPart): boolean {
+/** A store marks such a denial with `isBehind`, which is not among the public fields of a decision. */
+function hasOlderWaiter({ decision }: CallPart): boolean {
   return decision !== undefined && "isBehind" in decision;
 }
 

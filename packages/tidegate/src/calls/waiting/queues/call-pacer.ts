@@ -1,4 +1,4 @@
-// Times the calls of one wait queue, so that each reaches the store just when a bucket has room for it.
+// Times the calls of one wait queue of schedule(), so that each reaches the store just when a bucket has room for it.
 //
 // A wait counts from the sending of a call. For example, a bucket allows one job every 100 ms, and the store is 20 ms
 // away. If each job waited 100 ms after the last answer, jobs would start 120 ms apart. So it waits only 80 ms.
@@ -7,12 +7,16 @@ import type { Reply } from "./calls-in-flight.ts";
 
 /** A queue follows the pace of its last denial for this long. The next denial then shows a changed rate. */
 const PACE_VALID_US = 1_000_000;
-/** A fast leaky bucket allows a job up to 5 ms before its slot. So with a store this near, no slot is missed. */
+/**
+ * A leaky bucket gives each job a slot, which is its time to start. A fast one allows a job up to 5 ms before that. So
+ * if a round trip takes no longer, even a job whose call came too early can ask again in time.
+ */
 const HARMLESS_ROUND_TRIP_US = 5_000;
 
 export class CallPacer {
   /** The time in which the bucket gains one unit, from the last denial. */
   #pace: { readonly unitUs: number; readonly validUntilUs: number } | undefined;
+  /** When the next call should leave. */
   #nextCallUs = 0;
   #roundTripUs = Number.POSITIVE_INFINITY;
 
@@ -21,6 +25,7 @@ export class CallPacer {
     return this.#roundTripUs;
   }
 
+  /** Records that the bucket gains one unit every `unitUs`, as the denial of a call sent at `askedUs` has shown. */
   setPace(unitUs: number, askedUs: number): void {
     this.#pace = { unitUs, validUntilUs: askedUs + PACE_VALID_US };
   }

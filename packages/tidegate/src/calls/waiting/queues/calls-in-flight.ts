@@ -17,7 +17,7 @@ export interface QueuedJob {
   readonly arrival: number;
   readonly requests: readonly CheckRequest[];
   /** The name of each request's queue. It covers everything in the request but its cost. */
-  readonly names: readonly string[];
+  readonly queueNames: readonly string[];
   readonly isList: boolean;
   readonly ttl: ScheduleOptions["ttl"];
 }
@@ -30,7 +30,7 @@ export interface Reply {
 }
 
 /** A job that waits for an answer. */
-interface InFlight {
+interface Receiver {
   readonly job: QueuedJob;
   /** Its answer, while older jobs still wait for theirs. */
   reply: Reply | undefined;
@@ -40,14 +40,14 @@ interface InFlight {
 
 export class CallsInFlight {
   /** In the order of the jobs' arrival. */
-  readonly #entries: InFlight[] = [];
+  readonly #receivers: Receiver[] = [];
 
   get size(): number {
-    return this.#entries.length;
+    return this.#receivers.length;
   }
 
   get jobs(): QueuedJob[] {
-    return this.#entries.map(({ job }) => job);
+    return this.#receivers.map(({ job }) => job);
   }
 
   /**
@@ -56,8 +56,8 @@ export class CallsInFlight {
    */
   add(job: QueuedJob): Promise<Reply | undefined> {
     const { promise, resolve, reject } = withResolvers<Reply | undefined>();
-    const lastOlder = this.#entries.findLastIndex((entry) => entry.job.arrival < job.arrival);
-    this.#entries.splice(lastOlder + 1, 0, { job, reply: undefined, resolve, reject });
+    const lastOlder = this.#receivers.findLastIndex((other) => other.job.arrival < job.arrival);
+    this.#receivers.splice(lastOlder + 1, 0, { job, reply: undefined, resolve, reject });
     return promise;
   }
 
@@ -86,31 +86,32 @@ export class CallsInFlight {
     this.#deliverInOrder();
   }
 
-  #findUnansweredEquals(sender: QueuedJob): InFlight[] {
-    return this.#entries.filter(({ job, reply }) => !reply && askTheSame(job, sender));
+  #findUnansweredEquals(sender: QueuedJob): Receiver[] {
+    return this.#receivers.filter(({ job, reply }) => !reply && areEqual(job, sender));
   }
 
   /** A job gets its answer only after all older jobs, equal or not. */
   #deliverInOrder(): void {
-    while (this.#entries[0]?.reply !== undefined) {
-      const { resolve, reply } = this.#entries.shift()!;
+    while (this.#receivers[0]?.reply !== undefined) {
+      const { resolve, reply } = this.#receivers.shift()!;
       resolve(reply);
     }
   }
 
-  #remove(entry: InFlight): void {
-    this.#entries.splice(this.#entries.indexOf(entry), 1);
+  #remove(receiver: Receiver): void {
+    this.#receivers.splice(this.#receivers.indexOf(receiver), 1);
   }
 }
 
 /** Whether two jobs are equal: the answer to one job's call serves the other as well. */
-function askTheSame(a: QueuedJob, b: QueuedJob): boolean {
+function areEqual(a: QueuedJob, b: QueuedJob): boolean {
   if (a === b) return true;
-  if (a.isList !== b.isList || a.ttl !== b.ttl || a.names.length !== b.names.length) return false;
+  if (a.isList !== b.isList || a.ttl !== b.ttl) return false;
+  if (a.queueNames.length !== b.queueNames.length) return false;
 
-  return a.names.every(
+  return a.queueNames.every(
     (name, index) =>
-      name === b.names[index] && isSameCost(a.requests[index]?.cost, b.requests[index]?.cost),
+      name === b.queueNames[index] && isSameCost(a.requests[index]?.cost, b.requests[index]?.cost),
   );
 }
 

@@ -30,15 +30,16 @@ export class Forecast {
     this.#step = step;
   }
 
-  /** Adds the next job of the queue, and returns its earliest start. `names` stand for the keys that the job needs. */
-  add(job: { names: readonly string[]; untilUs: number }, cost: number): number {
+  /** Adds the next job of the queue, and returns its earliest start. Its queue names stand for its keys. */
+  add(job: { queueNames: readonly string[]; untilUs: number }, cost: number): number {
+    // If the rate is unknown, we assume that the limit delays nobody beyond the first job.
     const { stepUnits = 1, stepUs = 0 } = this.#step;
-    const keys = job.names.join("\n");
+    const keys = job.queueNames.join("\n");
     const unitsAhead = this.#unitsAhead.get(keys) ?? 0;
 
     // The first job is due once a bucket has collected its cost. A cheaper job needs that much less time.
-    const saving = Math.max(this.#firstCost - cost, 0);
-    const unitsToWaitFor = Math.max(unitsAhead - saving, 0);
+    const savedUnits = Math.max(this.#firstCost - cost, 0);
+    const unitsToWaitFor = Math.max(unitsAhead - savedUnits, 0);
     const turnUs = this.#firstDueUs + stepUs * Math.floor(unitsToWaitFor / stepUnits);
 
     // A job that cannot wait so long gives up, and delays nobody.
@@ -52,21 +53,24 @@ export class Forecast {
  * @param parts the request's counters, one for each unit.
  */
 export function findDenyingStep(parts: readonly CallPart[], denial: Decision): Step | undefined {
+  // Units that reservations hold may return at any time. And a denial during an outage says nothing about the limit.
   if (denial.onlyHeld || !isCounted(denial)) return undefined;
 
-  // A cost in a named unit, such as tokens, is usually an estimate, and much of it comes back.
+  // Only limits without a unit qualify. A cost in tokens, for example, is usually an estimate, and much of it returns.
   const part = parts.find(({ policy }) => policy.unit === undefined);
   const limit = part?.policy.limits[part.policy.limitNames.indexOf(denial.limitName)];
   if (part === undefined || limit === undefined) return undefined;
 
   // If the limit has room, the job only yields to another process. A leaky bucket denies a waiter even with room.
-  if (limit.algorithm !== "leaky-bucket" && denial.remaining >= part.cost) return undefined;
+  const onlyYields = limit.algorithm !== "leaky-bucket" && denial.remaining >= part.cost;
+  if (onlyYields) return undefined;
 
   switch (limit.algorithm) {
     case "concurrency":
       return undefined;
     case "token-bucket":
     case "leaky-bucket":
+      // `wholeUs` is the time in which one unit returns, rounded down.
       return { stepUnits: 1, stepUs: limit.wholeUs };
     default:
       return { stepUnits: limit.limit, stepUs: limit.windowUs };

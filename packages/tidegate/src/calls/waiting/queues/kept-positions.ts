@@ -14,19 +14,21 @@ export class KeptPositions {
   /** By the name of a queue: the milliseconds for which its key has denied the job. */
   readonly #waitedMs = new Map<string, number>();
   /** Each removes one placeholder. */
-  #releases: (() => void)[] = [];
+  #removers: (() => void)[] = [];
 
   constructor(waiter: Waiter, queues: WaitQueues) {
     this.#waiter = waiter;
     this.#queues = queues;
   }
 
+  /** Records that the job has slept for `ms` more in the queue with this name. */
   addWait(name: string, ms: number): void {
     this.#waitedMs.set(name, (this.#waitedMs.get(name) ?? 0) + Math.max(ms, 0));
   }
 
   /** Returns how long the job has waited in a queue, if its placeholder is the head there; otherwise 0. */
   waitedAsHeadMs(name: string): number {
+    // A placeholder has the arrival number of its job, which no other job shares.
     const isHead = this.#queues.headOf(name)?.arrival === this.#waiter.arrival;
     return isHead ? (this.#waitedMs.get(name) ?? 0) : 0;
   }
@@ -37,21 +39,23 @@ export class KeptPositions {
 
     const currentName = this.#waiter.queue?.name;
     const others = [...this.#waitedMs].filter(([name]) => name !== currentName);
-    this.#releases = others.map(([name, ms]) => this.#addPlaceholder(name, ms, timer));
+    this.#removers = others.map(([name, ms]) => this.#addPlaceholder(name, ms, timer));
   }
 
+  /** Removes all placeholders. */
   release(): void {
-    for (const release of this.#releases) release();
+    for (const remove of this.#removers) remove();
   }
 
   /** Returns a function that removes the placeholder before its time is up. */
   #addPlaceholder(name: string, ms: number, timer: Timer): () => void {
+    // A placeholder makes no calls, so it needs no requests and no deadline.
     // It shares the job's sleeper, so a queue that wakes the placeholder wakes the job.
     const placeholder = createWaiter({
       arrival: this.#waiter.arrival,
       sleeper: this.#waiter.sleeper,
       requests: [],
-      names: [],
+      queueNames: [],
       isList: false,
       ttl: undefined,
       sinceUs: 0,

@@ -5,12 +5,12 @@
 // it can follow (forecast.ts). The forecast lasts until a job asks again, or until a job that it has counted leaves.
 
 import type { Decision } from "../../../decisions/decision.ts";
+import type { Sleeper } from "../sleeper.ts";
 import type { QueuedJob } from "./calls-in-flight.ts";
 import { Forecast, type Step } from "./forecast.ts";
-import type { Sleeper } from "../sleeper.ts";
 
 /** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
-const FORECAST_PAUSE_US = 100;
+const PAUSE_PER_WAITER_US = 100;
 
 /** A job with the time that it may wait. */
 export interface WaitingJob extends QueuedJob {
@@ -27,6 +27,7 @@ export interface Lateness {
 }
 
 interface JobInQueue extends WaitingJob {
+  /** The next job in the queue. */
   readonly after: JobInQueue | undefined;
   late: Lateness | undefined;
 }
@@ -36,7 +37,8 @@ export class QueueOutlook {
   #denial: Decision | undefined;
   /** Follows from the denial, and is valid only with it. */
   #forecast: Forecast | undefined;
-  #nextForecastUs = 0;
+  /** The end of the pause after the last forecast; see PAUSE_PER_WAITER_US. */
+  #pausedUntilUs = 0;
 
   constructor(queueName: string) {
     this.#queueName = queueName;
@@ -53,18 +55,21 @@ export class QueueOutlook {
     this.#forecast = undefined;
 
     // Held units and permits may come back at any time, so they allow no forecast.
+    if (denial.onlyHeld) return;
+
+    // If the job asks again within the pause, a later denial will do for the forecast.
     const dueUs = askedUs + 1_000 * denial.retryAfterMs!;
-    if (denial.onlyHeld || dueUs < this.#nextForecastUs) return;
+    if (dueUs < this.#pausedUntilUs) return;
 
     const cost = plainCostOf(denied, this.#queueName);
     this.#forecast = new Forecast({ dueUs, cost }, step);
     this.#forecast.add(denied, cost);
 
-    this.#nextForecastUs = askedUs;
+    this.#pausedUntilUs = askedUs;
     for (let job = denied.after; job; job = job.after) {
       const late = this.#addToForecast(job);
       if (late !== undefined) markLate(job, late);
-      this.#nextForecastUs += FORECAST_PAUSE_US;
+      this.#pausedUntilUs += PAUSE_PER_WAITER_US;
     }
   }
 
@@ -74,11 +79,12 @@ export class QueueOutlook {
 
   /** Passes a denial that ends a wait on to the equal jobs right behind. Otherwise each would ask for it in turn. */
   shareDenial(denied: JobInQueue, denial: Decision, askedUs: number): void {
+    // Others can use only an exact wait for a single key. The denial of a list has `parts`.
     if (denial.onlyHeld || denial.retryAfterMs === null || denial.parts) return;
 
     const turnUs = askedUs + 1_000 * denial.retryAfterMs;
     for (let job = denied.after; job && job.untilUs < turnUs; job = job.after) {
-      if (termsOf(job) !== termsOf(denied)) return;
+      if (describeCostsAndLimits(job) !== describeCostsAndLimits(denied)) return;
       markLate(job, { denial, turnUs });
     }
   }
@@ -89,7 +95,7 @@ export class QueueOutlook {
     if (late === undefined) return "waits";
 
     // A reset, a refund or a raised limit may have come since the forecast. So we prefer a new one, if there is time.
-    const mayForecastAgain = job.sinceUs >= this.#nextForecastUs;
+    const mayForecastAgain = job.sinceUs >= this.#pausedUntilUs;
     const canAwaitCall = job.untilUs - job.sinceUs > roundTripUs;
     if (mayForecastAgain && canAwaitCall) return "needs-new-denial";
 
@@ -112,8 +118,8 @@ export class QueueOutlook {
 }
 
 /** Returns a job's cost in a queue, for the limits without a unit. A placeholder (kept-positions.ts) has no request. */
-export function plainCostOf({ requests, names }: QueuedJob, queueName: string): number {
-  const request = requests[names.indexOf(queueName)];
+export function plainCostOf({ requests, queueNames }: QueuedJob, queueName: string): number {
+  const request = requests[queueNames.indexOf(queueName)];
   if (request === undefined) return 0;
   return typeof request.cost === "number" ? request.cost : 1;
 }
@@ -123,6 +129,6 @@ function markLate(job: JobInQueue, late: Lateness): void {
   job.sleeper.wake();
 }
 
-function termsOf({ requests }: QueuedJob): string {
+function describeCostsAndLimits({ requests }: QueuedJob): string {
   return JSON.stringify(requests.map(({ cost, plan, limits }) => [cost, plan, limits]));
 }

@@ -44,13 +44,19 @@ export function relativeCost(cost: Cost = 1, measured: Cost = 1): number {
     return cost > measured ? cost / measured : 1;
   }
 
+  // At least one cost is by unit, and the unit that grows most decides. One that `measured` lacks gives Infinity.
   let largest = 1;
-  for (const unit of [...Object.keys(cost), ...Object.keys(measured)]) {
+  for (const unit of [...unitsIn(cost), ...unitsIn(measured)]) {
     largest = Math.max(largest, relativeCost(amountIn(cost, unit), amountIn(measured, unit)));
   }
   return largest;
 }
 
+function unitsIn(cost: Cost): string[] {
+  return typeof cost === "number" ? [] : Object.keys(cost);
+}
+
+/** A plain number counts in every unit. */
 function amountIn(cost: Cost, unit: string): number {
   return Number(typeof cost === "number" ? cost : (cost[unit] ?? 0));
 }

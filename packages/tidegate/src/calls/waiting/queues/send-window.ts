@@ -12,18 +12,21 @@
 
 import { findDeniedIndex } from "../../../decisions/combine.ts";
 import type { Cost } from "../../../limiter.ts";
+import type { WaiterAnswer } from "../waiter-answer.ts";
 import { CallsInFlight, type QueuedJob, type Reply } from "./calls-in-flight.ts";
 import { MAX_ROOM, type Room, relativeCost } from "./room.ts";
-import type { WaiterAnswer } from "../waiter-answer.ts";
 
-/** A late timer must not lower the pace, so later calls make up for this much. A fast leaky bucket tolerates 5 ms. */
+/**
+ * If a timer fires up to this much late, the next gap counts from when the call was due, so that the pace holds. A fast
+ * leaky bucket accepts calls up to 5 ms early.
+ */
 const CATCH_UP_US = 2_000;
 
 export class SendWindow {
   readonly #queueName: string;
   readonly #inFlight = new CallsInFlight();
-  /** How many jobs may ask at once. */
-  #size = 0;
+  /** The size of the window: how many jobs may ask at once. It may have a fraction while it grows slowly. */
+  #maxInFlight = 0;
   /** Whether jobs that asked together were denied, as happens if other processes take the same room. */
   #hasOvershot = false;
   /** How many more jobs fit after the last answer, with the cost of such a job. Undefined after a denial. */
@@ -38,9 +41,10 @@ export class SendWindow {
   /** Returns when a job may ask beside those in flight; Infinity if that depends on a further answer. */
   findSendTimeUs(job: QueuedJob): number {
     const room = this.#room;
-    const isFull = this.#inFlight.size + 1 > this.#size;
+    const isFull = this.#inFlight.size + 1 > this.#maxInFlight;
     if (room === undefined || isFull) return Number.POSITIVE_INFINITY;
 
+    // The room is counted in jobs with the cost of the last allowed one. A larger job counts as several.
     let needed = relativeCost(this.#costOf(job), room.cost);
     for (const other of this.#inFlight.jobs) {
       needed += relativeCost(this.#costOf(other), room.cost);
@@ -48,7 +52,7 @@ export class SendWindow {
     return needed <= room.jobs ? this.#nextSlotUs : Number.POSITIVE_INFINITY;
   }
 
-  /** Makes the call of a job, and resolves as CallsInFlight.add(). */
+  /** Makes the call of a job. Resolves with its reply, or with undefined if it must ask again; see CallsInFlight. */
   ask(job: QueuedJob, nowUs: number, call: () => Promise<Reply>): Promise<Reply | undefined> {
     const isAlone = this.#inFlight.size === 0;
     const dueUs = isAlone ? nowUs : Math.max(this.#nextSlotUs, nowUs - CATCH_UP_US);
@@ -66,19 +70,25 @@ export class SendWindow {
   }
 
   #resize(sender: QueuedJob, answer: WaiterAnswer): void {
-    const index = sender.names.indexOf(this.#queueName);
+    const index = sender.queueNames.indexOf(this.#queueName);
     if (answer.allowed) {
-      const room = answer.room?.[index];
-      this.#room = room && { ...room, cost: this.#costOf(sender) };
-      const growth = this.#hasOvershot ? 1 / Math.max(this.#size, 1) : 1;
-      this.#size = Math.min(this.#size + growth, MAX_ROOM);
+      this.#widen(answer.room?.[index], this.#costOf(sender));
       return;
     }
 
     // A list may be denied by another of its keys, which says nothing about the room at this one.
-    if (findDeniedIndex(answer) !== index) return;
+    if (findDeniedIndex(answer) === index) this.#halve();
+  }
+
+  #widen(room: Room | undefined, cost: Cost | undefined): void {
+    this.#room = room && { ...room, cost };
+    const growth = this.#hasOvershot ? 1 / Math.max(this.#maxInFlight, 1) : 1;
+    this.#maxInFlight = Math.min(this.#maxInFlight + growth, MAX_ROOM);
+  }
+
+  #halve(): void {
     this.#room = undefined;
-    this.#size = Math.floor(this.#size / 2);
+    this.#maxInFlight = Math.floor(this.#maxInFlight / 2);
     if (this.#inFlight.size > 1) this.#hasOvershot = true;
   }
 
@@ -89,7 +99,7 @@ export class SendWindow {
     return this.#lastCall.dueUs + room.gapUs * relativeCost(this.#lastCall.cost, room.cost);
   }
 
-  #costOf({ requests, names }: QueuedJob): Cost | undefined {
-    return requests[names.indexOf(this.#queueName)]?.cost;
+  #costOf({ requests, queueNames }: QueuedJob): Cost | undefined {
+    return requests[queueNames.indexOf(this.#queueName)]?.cost;
   }
 }

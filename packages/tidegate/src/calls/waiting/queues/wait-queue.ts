@@ -11,7 +11,7 @@ import type { Reply } from "./calls-in-flight.ts";
 import { type Lateness, plainCostOf, QueueOutlook, type WaitingJob } from "./queue-outlook.ts";
 import { SendWindow } from "./send-window.ts";
 
-/** A job as a member of a queue. Only the queue writes these fields. */
+/** A job as a member of a queue, linked to its neighbours. Only the queue and its outlook write these fields. */
 export interface Waiter extends WaitingJob {
   queue: WaitQueue | undefined;
   before: Waiter | undefined;
@@ -24,7 +24,9 @@ export interface Waiter extends WaitingJob {
 
 export class WaitQueue {
   readonly name: string;
+  /** Keeps the last denial, and finds the jobs whose turn would come too late. */
   readonly outlook: QueueOutlook;
+  /** Times the calls of the head. */
   readonly pacer = new CallPacer();
   /** In the order of arrival. An array would take quadratic time for a long queue. */
   readonly #waiters = new LinkedList<Waiter>();
@@ -87,7 +89,7 @@ export class WaitQueue {
     return this.#window.findSendTimeUs(waiter);
   }
 
-  /** Makes a waiter's call, as SendWindow.ask(), and lets the next waiter follow if there is room. */
+  /** Makes a waiter's call through the send window, and wakes the next waiter if that may follow. */
   beginCall(waiter: Waiter, nowUs: number, call: () => Promise<Reply>): Promise<Reply | undefined> {
     waiter.isAsking = true;
     const reply = this.#window.ask(waiter, nowUs, call);
@@ -111,7 +113,7 @@ export class WaitQueue {
   /** Records the denial by this queue's key after which a waiter keeps waiting. */
   recordDenial(denied: Waiter, denial: Decision, { answer, askedUs }: Reply): void {
     const { stepUnits, stepUs } = answer;
-    // A limit that lets one unit pass at a time, as a bucket does, has a pace.
+    // The denying limit lets `stepUnits` pass every `stepUs`. If that is a single unit, as in a bucket, it sets a pace.
     if (stepUnits === 1) this.pacer.setPace(stepUs!, askedUs);
     this.outlook.recordDenial(denied, denial, { stepUnits, stepUs }, askedUs);
   }
@@ -131,7 +133,7 @@ export function createWaiter(job: WaitingJob): Waiter {
   return {
     arrival: job.arrival,
     requests: job.requests,
-    names: job.names,
+    queueNames: job.queueNames,
     isList: job.isList,
     ttl: job.ttl,
     sinceUs: job.sinceUs,

@@ -21,7 +21,7 @@ export class WaitQueues {
   }
 
   /**
-   * Moves a waiter to the queue that holds it up, if there is one. Afterwards it stands in a queue in any case.
+   * Puts a waiter into one of its queues: into the first whose older jobs hold it up, if there is one.
    * @returns when it may ask the store: `nowUs`, a later time, or Infinity if it must wait to be woken.
    */
   lineUp(waiter: Waiter, nowUs: number): number {
@@ -35,8 +35,8 @@ export class WaitQueues {
     }
 
     // Nothing holds it up. It stays where it is; a newcomer joins the jobs ahead, or else opens a queue.
-    const queue = waiter.queue ?? queuesAhead[0];
-    this.join(waiter, queue?.name ?? waiter.names[0]!);
+    const existing = waiter.queue ?? queuesAhead[0];
+    this.join(waiter, existing?.name ?? waiter.queueNames[0]!);
     return nowUs;
   }
 
@@ -68,7 +68,9 @@ export class WaitQueues {
     const { queue } = waiter;
     if (queue === undefined) return call();
 
+    // The answer will replace the queue's last denial.
     queue.outlook.clearDenial();
+
     // A Cloudflare Worker may cancel the request of any job without notice, so none may depend on another's call.
     if (IS_WORKER) return call();
 
@@ -99,8 +101,8 @@ export class WaitQueues {
   }
 
   /** Whether another queue competes for one of the waiter's keys. */
-  hasRivals({ names }: Waiter): boolean {
-    return names.some((name) => {
+  hasRivalQueue({ queueNames }: Waiter): boolean {
+    return queueNames.some((name) => {
       const queuesOfKey = this.#byKey.get(keyOfQueue(name));
       return queuesOfKey?.some((queue) => queue.name !== name);
     });
@@ -108,7 +110,7 @@ export class WaitQueues {
 
   /** Returns the waiter's queues in which an older job waits. */
   #findQueuesAhead(waiter: Waiter): WaitQueue[] {
-    return waiter.names
+    return waiter.queueNames
       .map((name) => this.#byName.get(name))
       .filter((queue): queue is WaitQueue => queue?.hasHeadOlderThan(waiter) === true);
   }

@@ -16,13 +16,13 @@ export interface Poll {
   readonly nextPauseMs: number;
 }
 
-/** The range of pauses for units that may come back at any time, as permits do. */
 const MIN_PAUSE_MS = 3;
+/** The longest pause for units that may come back at any time, as permits do. */
 const MAX_PAUSE_MS = 1_000;
 /** The pause at the start of such a wait, while a quick answer is not urgent yet. */
 const RELAXED_PAUSE_MS = 20;
 
-/** If a large request dies, smaller ones that would fit keep yielding to it. So its pauses are short. */
+/** If a large job dies, smaller ones that would fit yield to it until its position expires. So its pauses are short. */
 const MAX_LARGE_PAUSE_MS = 1_000;
 /** The store keeps a position for LATE_MS longer than stated. A pause may use most of that. */
 const GRACE_MS = 0.8 * LATE_MS;
@@ -59,25 +59,28 @@ export function pollForHeldUnits(denial: Decision, { deniedMs = 0 }: WaiterHint)
   return pollEvery(RELAXED_PAUSE_MS + deniedMs / 4, denial);
 }
 
-/** Plans the poll for a permit, if this limiter holds them all. Each release wakes the job, so each pause doubles. */
+/**
+ * Plans the poll for a permit, if this limiter holds them all. Each release then wakes the job, so it rarely needs to
+ * poll. It pauses for as long as it has been denied, which doubles the pause each time.
+ */
 export function pollForOwnPermit(denial: Decision, { deniedMs = 0 }: WaiterHint): Poll {
   return pollEvery(RELAXED_PAUSE_MS + deniedMs, denial);
 }
 
 /** Plans the poll for a permit that another process may release. */
 export function pollForPermit(denial: Decision, { waitedMs, deniedMs = 0 }: WaiterHint): Poll {
-  // Others yield to the job once it has been denied, and has waited for HEAD_START_MS. From then on it has priority.
-  const priorityMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
+  // The job has priority, and others yield to it, once it has been denied and has waited for HEAD_START_MS.
+  const sincePriorityMs = Math.min(deniedMs, waitedMs - HEAD_START_MS);
 
-  const hasPriority = priorityMs >= 0;
+  const hasPriority = sincePriorityMs >= 0;
   if (!hasPriority) {
     // The pause should end by the time that its priority begins.
-    const untilPriorityMs = Math.max(-priorityMs, MIN_PAUSE_MS);
+    const untilPriorityMs = Math.max(-sincePriorityMs, MIN_PAUSE_MS);
     return pollEvery(Math.min(untilPriorityMs, RELAXED_PAUSE_MS), denial);
   }
 
   // A free permit is now idle until the job asks. So the pause grows slowly: 10 ms after 0.4 s, 100 ms after 40 s.
-  return pollEvery(Math.max(Math.sqrt(priorityMs) / 2, MIN_PAUSE_MS), denial);
+  return pollEvery(Math.max(Math.sqrt(sincePriorityMs) / 2, MIN_PAUSE_MS), denial);
 }
 
 function pollEvery(intervalMs: number, { retryAfterMs }: Decision): Poll {
@@ -85,6 +88,7 @@ function pollEvery(intervalMs: number, { retryAfterMs }: Decision): Poll {
   return { pauseMs, nextPauseMs: pauseMs };
 }
 
+/** Whether a job has several requests, or a cost other than 1. */
 function isLarge(requests: readonly CheckRequest[]): boolean {
   return requests.length > 1 || (requests[0]!.cost ?? 1) !== 1;
 }

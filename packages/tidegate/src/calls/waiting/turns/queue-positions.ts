@@ -20,13 +20,13 @@ const LONE_WAITER: TakeWaiter = { id: "", waitedUs: 0, headStartUs: 0 };
  * Returns the waiter as the store sees it.
  */
 export function prepareWaiterTake({ requests, context }: PartList, hint: WaiterHint): TakeWaiter {
-  // A job leaves its id empty if no other process or wait queue uses its keys.
+  // The hint's id is empty if no other process or wait queue uses the job's keys.
   const hasCompetitors = context.isShared || Boolean(hint.id);
   if (!hasCompetitors) return LONE_WAITER;
   validateId(hint.id);
 
   for (const [index, { parts }] of requests.entries()) {
-    keepPosition(parts, toBoundedUs(hint.keepMs[index], MAX_KEEP_MS), hint.waitsFor ?? "");
+    setKeepTime(parts, toBoundedUs(hint.keepMs[index], MAX_KEEP_MS), hint.waitsFor ?? "");
   }
   return toTakeWaiter(hint, requests);
 }
@@ -38,8 +38,8 @@ function toTakeWaiter(hint: WaiterHint, requests: PartList["requests"]): TakeWai
   // limiter, so they need another id, for the store to keep their order.
   const units = new Set(requests.flatMap(({ request }) => unitsNeededBy(request)));
 
-  // Strict turns would leave permits idle after each job. So at first, only waiters that are at least 250 ms younger
-  // yield to this one. Once it has been denied for that long, all younger ones do.
+  // Strict turns would leave permits idle after each job. So at first, a waiter yields to this one only if it is
+  // younger by at least a "head start" of 250 ms. Once this one has been denied for that long, all younger ones do.
   const headStartMs = deniedMs < HEAD_START_MS ? HEAD_START_MS : 0;
   return {
     id: countedKey([id, ...units].join(" ")),
@@ -53,7 +53,7 @@ function toTakeWaiter(hint: WaiterHint, requests: PartList["requests"]): TakeWai
  * @param parts of one request: one for each unit.
  * @param awaitedLimit the name of the limit that denied the waiter last.
  */
-function keepPosition(parts: readonly CallPart[], keepUs: number, awaitedLimit: string): void {
+function setKeepTime(parts: readonly CallPart[], keepUs: number, awaitedLimit: string): void {
   const awaited = parts.find(({ policy }) => policy.limitNames.includes(awaitedLimit));
 
   for (const part of parts) {
@@ -67,6 +67,7 @@ function keepPosition(parts: readonly CallPart[], keepUs: number, awaitedLimit: 
   }
 }
 
+/** Converts milliseconds to whole microseconds, between 0 and `maxMs`. */
 function toBoundedUs(ms = 0, maxMs: number): number {
   return Math.round(1_000 * Math.min(Math.max(ms, 0), maxMs));
 }

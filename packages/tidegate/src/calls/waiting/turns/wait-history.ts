@@ -8,8 +8,10 @@ import type { Decision } from "../../../decisions/decision.ts";
 import type { WaiterHint } from "../../../policy/hints.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timer } from "../../../ports/timer.ts";
-import { KeptPositions } from "../queues/kept-positions.ts";
 import type { OpenJobs } from "../open-jobs.ts";
+import { KeptPositions } from "../queues/kept-positions.ts";
+import { timeLeftMs, type Waiter } from "../queues/wait-queue.ts";
+import type { WaitQueues } from "../queues/wait-queues.ts";
 import {
   FIRST_POLL,
   type Poll,
@@ -18,8 +20,6 @@ import {
   pollForPermit,
   pollForUnits,
 } from "./polling.ts";
-import { timeLeftMs, type Waiter } from "../queues/wait-queue.ts";
-import type { WaitQueues } from "../queues/wait-queues.ts";
 
 /** Shared by all jobs of one limiter. */
 export interface WaitContext {
@@ -45,10 +45,10 @@ export class WaitHistory {
   readonly #waiter: Waiter;
   /** Undefined before the first denial. */
   #denials: Denials | undefined;
-  /** Undefined until the job has competitors. */
+  /** The current pause, and the next one. Undefined until the job has competitors. */
   #poll: Poll | undefined;
-  /** Undefined until a job with several keys has had to wait. */
-  #kept: KeptPositions | undefined;
+  /** Its places in the local queues that it has left. Undefined until a job with several keys has had to wait. */
+  #keptPositions: KeptPositions | undefined;
 
   constructor(context: WaitContext, waiter: Waiter) {
     this.#context = context;
@@ -71,7 +71,8 @@ export class WaitHistory {
       leftMs: Number.isFinite(leftMs) ? leftMs : undefined,
     };
 
-    if (isShared || queues.hasRivals(waiter)) this.#poll ??= FIRST_POLL;
+    const hasCompetitors = isShared || queues.hasRivalQueue(waiter);
+    if (hasCompetitors) this.#poll ??= FIRST_POLL;
     if (this.#poll === undefined) return withoutPosition;
 
     const pauseMs = Math.max(Math.min(this.#poll.nextPauseMs, leftMs), 0);
@@ -81,17 +82,17 @@ export class WaitHistory {
   /** Records a denial, after which the job has joined this queue. */
   recordDenial(queueName: string, limitName: string, atUs: number): void {
     const hasMoved = queueName !== this.#denials?.queueName;
-    if (hasMoved) this.#kept?.renew(this.#context.timer);
+    if (hasMoved) this.#keptPositions?.renew(this.#context.timer);
 
     this.#denials = { firstAtUs: this.#denials?.firstAtUs ?? atUs, queueName, limitName };
   }
 
   /** Records that the job has slept in a queue from `sinceUs` until now. That matters only if it has several keys. */
   recordSleep(queueName: string, sinceUs: number): void {
-    if (this.#waiter.names.length === 1) return;
+    if (this.#waiter.queueNames.length === 1) return;
 
-    this.#kept ??= new KeptPositions(this.#waiter, this.#context.queues);
-    this.#kept.addWait(queueName, this.#msSince(sinceUs));
+    this.#keptPositions ??= new KeptPositions(this.#waiter, this.#context.queues);
+    this.#keptPositions.addWait(queueName, this.#msSince(sinceUs));
   }
 
   /** Plans the pause after a denial for lack of units, and returns its milliseconds. */
@@ -115,20 +116,23 @@ export class WaitHistory {
 
   /** Gives up the job's positions in the queues that it has left. */
   releasePositions(): void {
-    this.#kept?.release();
+    this.#keptPositions?.release();
   }
 
   /** Returns for each request how long the store should keep the job's position at its key. */
   #listKeepTimes(pauseMs: number): number[] {
-    const { names, queue } = this.#waiter;
+    const { queueNames, queue } = this.#waiter;
 
     // Before its first denial, it is unknown which of several keys the job has to wait for.
-    const isKeyKnown = this.#denials !== undefined || names.length === 1;
-    if (!isKeyKnown) return names.map(() => 0);
+    const isKeyKnown = this.#denials !== undefined || queueNames.length === 1;
+    if (!isKeyKnown) return queueNames.map(() => 0);
 
-    return names.map((name) =>
-      name === queue?.name ? pauseMs : Math.min(pauseMs, this.#kept?.waitedAsHeadMs(name) ?? 0),
-    );
+    return queueNames.map((name) => {
+      if (name === queue?.name) return pauseMs;
+
+      // At its other keys, the job may hold up others only for as long as it has waited there itself.
+      return Math.min(pauseMs, this.#keptPositions?.waitedAsHeadMs(name) ?? 0);
+    });
   }
 
   #msSince(timeUs: number): number {
