@@ -13,14 +13,14 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
 
-    const { RateLimit: limit, "RateLimit-Policy": policies } = headers;
+    const { RateLimit: quota, "RateLimit-Policy": policies } = headers;
     const hasOtherFields =
       !decision.allowed || "RateLimit-Limit" in headers || "X-RateLimit-Limit" in headers;
-    if (hasOtherFields || limit === undefined || policies === undefined) {
+    if (hasOtherFields || quota === undefined || policies === undefined) {
       reply.headers({ ...headers });
     } else {
       // The usual two fields are set in lower case, because Fastify's conversion took a tenth of the middleware's time.
-      reply.header("ratelimit-policy", policies).header("ratelimit", limit);
+      reply.header("ratelimit-policy", policies).header("ratelimit", quota);
     }
   },
   fingerprint: (request) => fingerprintOf(request.raw),
@@ -35,11 +35,15 @@ function clientIp(request: FastifyRequest): string {
   return clientKey(request, {
     address,
     trustsAll: isForwarded && trustsEverybody(request),
-    // `ips` lists the peer, and then the hops that Fastify accepted.
-    ignoresProxy: isForwarded && isPeerAddress && (request.ips?.length ?? 1) === 1,
-    isProxy: () => trustsEach(request, request.ips ?? []),
+    ignoresProxy: isForwarded && isPeerAddress && acceptsNoHop(request),
+    isProxy: () => trustsWholeChain(request, request.ips ?? []),
     example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
   });
+}
+
+/** `ips` lists the peer, and then the hops that Fastify has accepted. It is absent without `trustProxy`. */
+function acceptsNoHop({ ips }: FastifyRequest): boolean {
+  return (ips?.length ?? 1) === 1;
 }
 
 /** No real setup has this many proxies, or one at this address, which is reserved for documentation. */
@@ -49,11 +53,10 @@ const IMPLAUSIBLE_PROXY = "192.0.2.2";
 const trustsEverybodyByServer = new WeakMap<object, boolean>();
 
 function trustsEverybody(request: FastifyRequest): boolean {
-  return trustsEverybodyByServer.get(request.server) ?? probeTrust(request);
-}
+  const cached = trustsEverybodyByServer.get(request.server);
+  if (cached !== undefined) return cached;
 
-function probeTrust(request: FastifyRequest): boolean {
-  const trustsAll = trustsEach(request, Array(IMPLAUSIBLE_HOPS).fill(IMPLAUSIBLE_PROXY));
+  const trustsAll = trustsWholeChain(request, Array(IMPLAUSIBLE_HOPS).fill(IMPLAUSIBLE_PROXY));
   trustsEverybodyByServer.set(request.server, trustsAll);
   return trustsAll;
 }
@@ -62,7 +65,7 @@ function probeTrust(request: FastifyRequest): boolean {
  * Whether Fastify trusts a whole chain of proxies, the nearest first. It does not expose `trustProxy`, so we run its
  * getter `ip` on a made-up request that came through them. Only if it trusts them all does it reach the client.
  */
-function trustsEach(request: FastifyRequest, [peer, ...fartherHops]: string[]): boolean {
+function trustsWholeChain(request: FastifyRequest, [peer, ...fartherHops]: string[]): boolean {
   const headers = { "x-forwarded-for": ["client", ...fartherHops.reverse()].join() };
   const madeUpRequest = { raw: { socket: { remoteAddress: peer }, headers } };
   return Reflect.get(request, "ip", madeUpRequest) === "client";

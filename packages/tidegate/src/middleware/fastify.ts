@@ -71,9 +71,9 @@ export function rateLimit<Name extends string>(
   options: PluginOptions<Name>,
 ): FastifyPluginCallback {
   rejectInstance("rateLimit", options);
-  const { hook = "onRequest", ...defaults } = { ...options };
-  validateWord("hook", hook, HOOKS);
-  const hookOf = createRoutes(defaults, rateLimitHook<string>);
+  const { hook: phase = "onRequest", ...defaults } = { ...options };
+  validateWord("hook", phase, HOOKS);
+  const hookForRoute = createRoutes(defaults, rateLimitHook<string>);
 
   const plugin: FastifyPluginCallback = (app, _options, ready) => {
     rejectUseAsHook(app);
@@ -81,23 +81,23 @@ export function rateLimit<Name extends string>(
 
     // Create the hook of each route as it is added, so that mistakes in its options show at start.
     app.addHook("onRoute", ({ config }) => {
-      hookOf(config?.tidegate);
+      hookForRoute(config?.tidegate);
     });
 
     const configOf = createConfigReader();
-    const limit: Hook = (request, reply, done) => {
-      const limitRoute = hookOf(configOf(request)?.tidegate);
-      if (limitRoute === undefined) {
+    const limitHook: Hook = (request, reply, done) => {
+      const routeHook = hookForRoute(configOf(request)?.tidegate);
+      if (routeHook === undefined) {
         done();
       } else {
-        limitRoute(request, reply, done);
+        routeHook(request, reply, done);
       }
     };
 
-    if (hook === "onRequest") {
-      app.addHook(hook, limit);
+    if (phase === "onRequest") {
+      app.addHook(phase, limitHook);
     } else {
-      addAfterRouteHooks(app, { hook, limit, warn: defaults.onWarning ?? emitWarning });
+      addAfterRouteHooks(app, { phase, limitHook, warn: defaults.onWarning ?? emitWarning });
     }
     ready();
   };
@@ -171,23 +171,27 @@ function rejectUseAsHook(app: object): void {
 
 /**
  * Fastify runs the hooks of an instance before those of a route, so they cannot see the user whom a route
- * authenticates. This appends `limit` to the hooks of each route instead.
+ * authenticates. This appends `limitHook` to the hooks of each route instead.
  *
  * That misses unknown paths, which have no route, and the routes that were added before the plugin had loaded. For
  * their requests, a hook of the instance is the fallback.
  */
 function addAfterRouteHooks(
   app: FastifyInstance,
-  { hook, limit, warn }: { hook: "preValidation" | "preHandler"; limit: Hook; warn: Warn },
+  {
+    phase,
+    limitHook,
+    warn,
+  }: { phase: "preValidation" | "preHandler"; limitHook: Hook; warn: Warn },
 ): void {
   // After reply.callNotFound(), Fastify runs the "preHandler" hooks of the instance again.
-  const limitOnce = oncePerRequest(limit);
-  const hasOwnLimit = appendToLaterRoutes(app, hook, limitOnce);
+  const limitOnce = oncePerRequest(limitHook);
+  const wasAppendedTo = appendToLaterRoutes(app, phase, limitOnce);
 
   const configOf = createConfigReader();
   const fallback: Hook = (request, reply, done) => {
     const config = configOf(request);
-    if (hasOwnLimit(config)) {
+    if (wasAppendedTo(config)) {
       done();
       return;
     }
@@ -195,14 +199,14 @@ function addAfterRouteHooks(
     const isLimitedRoute = !request.is404 && config?.tidegate !== false;
     if (isLimitedRoute) {
       const message =
-        `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${hook} hooks run ` +
+        `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${phase} hooks run ` +
         "after the limit, which therefore cannot see a user whom they authenticate. Write " +
         "await app.register(...) before you add routes.";
       reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", message);
     }
     limitOnce(request, reply, done);
   };
-  app.addHook(hook as "preHandler", fallback);
+  app.addHook(phase as "preHandler", fallback);
 }
 
 /** Returns a hook that does nothing if it has seen the request before. */

@@ -73,6 +73,9 @@ const CODE_BY_HTTP_STATUS = {
   503: status.UNAVAILABLE,
 };
 
+/** The pushback that stops the retries of a client (gRFC A6). */
+const DO_NOT_RETRY = -1;
+
 const METHOD_PATH = /^\/[^/]+\/[^/]+$/;
 
 /** The calls in progress, by their metadata. That is the only object that all interceptors and the handler share. */
@@ -122,28 +125,32 @@ function interceptCall(
   // The exchange ends with the call, which releases its concurrency permit.
   const exchange = new ManualExchange<CallOutcome>();
   const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
+  // Undefined until the metadata has arrived.
   let call: GrpcCall | undefined;
 
-  const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
+  const onReceiveMetadata = async (
+    metadata: Metadata,
+    startHandler: (metadata: Metadata) => void,
+  ) => {
     call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
     calls.set(metadata, call);
 
     const verdict = await decide(call, exchange);
     if (verdict === "proceed") {
-      next(metadata);
+      startHandler(metadata);
     } else if (verdict !== "gone") {
       intercepted.sendStatus(denialStatus(verdict, transport.getDeadline()));
     }
   };
 
   const intercepted = new ServerInterceptingCall(transport, {
-    start: (next) => next({ onReceiveMetadata, onCancel }),
-    sendStatus(result, next) {
+    start: (listen) => listen({ onReceiveMetadata, onCancel }),
+    sendStatus(result, send) {
       const trailers = result.metadata?.clone() ?? new Metadata();
       if (call !== undefined) addRateLimitTrailers(trailers, call);
 
       exchange.end({ sent: true, code: result.code });
-      next({ ...result, metadata: trailers });
+      send({ ...result, metadata: trailers });
     },
   });
   return intercepted;
@@ -175,11 +182,12 @@ function denialStatus(
 }
 
 /**
- * Returns the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also wait
- * beyond its deadline, and then report DEADLINE_EXCEEDED instead of the denial.
+ * Returns the wait for a client with a retry policy. A wait beyond its deadline stops the retries, or else the client
+ * would report DEADLINE_EXCEEDED instead of the denial.
  */
 function pushbackMs({ retryAfterMs }: Denial, deadline: Deadline): number {
-  return retryAfterMs !== null && dateAfter(retryAfterMs) < deadline ? retryAfterMs : -1;
+  const canRetryInTime = retryAfterMs !== null && dateAfter(retryAfterMs) < deadline;
+  return canRetryInTime ? retryAfterMs : DO_NOT_RETRY;
 }
 
 /**

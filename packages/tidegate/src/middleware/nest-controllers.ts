@@ -55,6 +55,11 @@ export function reportMissingGuards(
   }
   if (isGuardUsed && unguarded.length === 0) return;
 
+  warnAboutUnguarded(unguarded, warn);
+}
+
+/** @param unguarded the routes with `@RateLimit()` and no guard. An empty list means that no route has either. */
+function warnAboutUnguarded(unguarded: readonly string[], warn: Warn): void {
   const problem =
     unguarded.length > 0
       ? `These routes have @RateLimit(), but no limit: ${unguarded.join(", ")}.`

@@ -1,6 +1,8 @@
 // "tidegate/nest": a module, a guard and a decorator for NestJS, on Express or Fastify.
 //
-// The module builds one provider, LIMITS, which has a limit for each route. RateLimitGuard only forwards to it.
+// The module builds one provider, ROUTE_CHECKS, which decides the requests of all routes. RateLimitGuard, a guard in
+// the sense of Nest, only forwards to it.
+//
 // Node runs this file without a compiler, so decorators are applied by plain calls.
 
 import {
@@ -73,7 +75,7 @@ export interface GuardPlacement {
 }
 
 /** The injection token of the provider that decides the requests. */
-const LIMITS = "tidegate:limits";
+const ROUTE_CHECKS = "tidegate:limits";
 
 /**
  * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
@@ -97,18 +99,18 @@ export function RateLimit<Name extends string = string>(
  * ```
  */
 export class RateLimitGuard implements CanActivate {
-  readonly #limits: CanActivate;
+  readonly #routeChecks: CanActivate;
 
   /** Nest creates the guard, if the application imports RateLimitModule. */
   constructor(limits: CanActivate) {
-    this.#limits = limits;
+    this.#routeChecks = limits;
   }
 
   async canActivate(context: ExecutionContext): Promise<boolean> {
-    return (await this.#limits.canActivate(context)) === true;
+    return (await this.#routeChecks.canActivate(context)) === true;
   }
 }
-Inject(LIMITS)(RateLimitGuard, undefined, 0);
+Inject(ROUTE_CHECKS)(RateLimitGuard, undefined, 0);
 
 /** The denial of a browser's request. Nest would render it as JSON, so PageFilter answers it with HTML. */
 class PageException extends HttpException {}
@@ -152,7 +154,7 @@ export class RateLimitModule {
     const { imports = [], inject = [], useFactory, globalGuard = true } = options;
 
     const providers: Provider[] = [
-      provideLimits({ inject, useFactory, globalGuard }),
+      provideRouteChecks({ inject, useFactory, globalGuard }),
       RateLimitGuard,
     ];
     if (validateFlag("globalGuard", globalGuard)) {
@@ -163,7 +165,7 @@ export class RateLimitModule {
       global: true,
       imports,
       providers,
-      exports: [LIMITS, RateLimitGuard],
+      exports: [ROUTE_CHECKS, RateLimitGuard],
     };
   }
 }
@@ -202,8 +204,8 @@ function isRateLimitGuard(guard: unknown): boolean {
   return guard === RateLimitGuard || instance instanceof RateLimitGuard;
 }
 
-/** Defines the provider LIMITS. `useFactory` and `inject` are the application's, and return the module's options. */
-function provideLimits({
+/** Defines the provider ROUTE_CHECKS. The application's `useFactory` returns the module's options. */
+function provideRouteChecks({
   inject,
   useFactory,
   globalGuard,
@@ -226,39 +228,39 @@ function provideLimits({
       if (globalGuard || config.getGlobalGuards().some(isRateLimitGuard)) return;
       reportMissingGuards(controllers, isRateLimitGuard, defaults.onWarning ?? emitWarning);
     }
-    return { ...createLimits(defaults, controllers), onApplicationBootstrap };
+    return { ...createRouteChecks(defaults, controllers), onApplicationBootstrap };
   }
 
   return {
-    provide: LIMITS,
+    provide: ROUTE_CHECKS,
     inject: [ModulesContainer, ApplicationConfig, ...inject],
     useFactory: create,
   };
 }
 
-/** Creates the object behind LIMITS. It applies the module's options or those of a route's `@RateLimit()`. */
-function createLimits(defaults: ModuleOptions, controllers: Controllers): CanActivate {
-  const limitFor = createRoutes(defaults, createRouteLimit);
+/** Creates the object behind ROUTE_CHECKS. It applies the module's options or those of a route's `@RateLimit()`. */
+function createRouteChecks(defaults: ModuleOptions, controllers: Controllers): CanActivate {
+  const checkFor = createRoutes(defaults, createRouteCheck);
   const reflector = new Reflector();
 
-  // Create the limit of each decorator now, so that mistakes in its options show at start.
+  // Create the check of each decorator now, so that mistakes in its options show at start.
   for (const { controller, methods } of controllers) {
-    for (const target of [controller, ...methods]) limitFor(reflector.get(ROUTE_OPTIONS, target));
+    for (const target of [controller, ...methods]) checkFor(reflector.get(ROUTE_OPTIONS, target));
   }
 
   return {
     canActivate(context) {
       const targets = [context.getHandler(), context.getClass()];
-      const limit = limitFor(reflector.getAllAndOverride(ROUTE_OPTIONS, targets));
-      return limit?.(context) ?? true;
+      const check = checkFor(reflector.getAllAndOverride(ROUTE_OPTIONS, targets));
+      return check?.(context) ?? true;
     },
   };
 }
 
-function createRouteLimit(
+function createRouteCheck(
   options: RateLimitOptions,
 ): (context: ExecutionContext) => Promise<boolean> {
-  const guard = new Guard(NEST, options);
+  const coreGuard = new Guard(NEST, options);
 
   return async (context) => {
     const type = context.getType();
@@ -271,7 +273,7 @@ function createRouteLimit(
     }
 
     const [request, response] = context.getArgs();
-    const result = await guard.decide(request, response);
+    const result = await coreGuard.decide(request, response);
     if (result === "proceed") return true;
     if (result === "gone") return false;
 
@@ -281,7 +283,7 @@ function createRouteLimit(
   };
 }
 
-/** We set no Content-Type for it, because an exception filter of the application may replace the body. */
+/** The exception gets no Content-Type, because an exception filter of the application may replace the body. */
 function denialException(decision: Decision, accept: string | undefined): HttpException {
   const problem = denialProblem(decision);
   const Exception = wantsPage(accept) ? PageException : HttpException;

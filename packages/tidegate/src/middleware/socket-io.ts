@@ -1,4 +1,7 @@
 // "tidegate/socket.io": limits the connections and the messages of a Socket.IO server.
+//
+// Each connection and each event has an "exchange", which signals that it is over. That releases its concurrency permit
+// and decides its refund. A connection is over when it disconnects, and an event when its handler acknowledges it.
 
 import type { Event, Socket } from "socket.io";
 import type { Decision } from "../decisions/decision.ts";
@@ -62,11 +65,11 @@ export interface MessageOptions<Name extends string = string> extends Defaults<E
 /** The callback with which a handler answers an event. It is the last argument of the event. */
 type Acknowledge = (...answers: unknown[]) => void;
 
-/** A client with so many unsent packets does not read, and gets no more denials. */
+/** If more packets than this wait to be sent, the client is not reading, and gets no more denials. */
 const MAX_UNSENT_PACKETS = 10_000;
 
 /** The acknowledgements that we added although the client asked for none. Their answers do not reach the client. */
-const unrequested = new WeakSet<Acknowledge>();
+const localAcknowledgements = new WeakSet<Acknowledge>();
 
 /**
  * Limits new connections: `io.use(limitConnections(options))`. A denied client receives "connect_error" with a Denial
@@ -84,24 +87,12 @@ export function limitConnections<Name extends string>(
   });
 
   return async (socket, next) => {
-    // The exchange ends with the socket, which releases its concurrency permit.
-    const exchange = new ManualExchange();
-    const end = (outcome: RequestOutcome) => {
-      socket.conn.off("close", abandon);
-      exchange.end(outcome);
-    };
-    const abandon = () => end({ sent: false });
-
-    // A socket that never connects emits no "disconnect", so watch the underlying connection too.
-    socket.conn.once("close", abandon);
-    socket.once("disconnect", () => end({ sent: true }));
-    if (socket.conn.readyState === "closed") abandon();
-
+    const { exchange, endNow } = watchSocket(socket);
     const verdict = await decide(socket, exchange);
 
-    // The connection may outlive this socket, so remove our listener unless a permit or a refund needs it.
+    // The underlying connection may outlive this socket, so stop watching unless a permit or a refund needs its end.
     const awaitsDisconnect = verdict === "proceed" && exchange.isWatched;
-    if (!awaitsDisconnect) abandon();
+    if (!awaitsDisconnect) endNow();
 
     if (verdict === "proceed") {
       next();
@@ -110,6 +101,23 @@ export function limitConnections<Name extends string>(
       next(Object.assign(new Error(denial.detail), { data: answer ?? denial }));
     }
   };
+}
+
+/** Returns an exchange that ends with the socket. `endNow` ends it early, and stops watching the connection. */
+function watchSocket(socket: Socket): { exchange: ManualExchange; endNow: () => void } {
+  const exchange = new ManualExchange();
+  const end = (outcome: RequestOutcome) => {
+    socket.conn.off("close", endNow);
+    exchange.end(outcome);
+  };
+  const endNow = () => end({ sent: false });
+
+  // A socket that never connects emits no "disconnect", so watch the underlying connection too.
+  socket.conn.once("close", endNow);
+  socket.once("disconnect", () => end({ sent: true }));
+  if (socket.conn.readyState === "closed") endNow();
+
+  return { exchange, endNow };
 }
 
 /**
@@ -149,7 +157,7 @@ export function limitMessages<Name extends string>(
       void inbox.receive(packet, {
         decide: (exchange) => guardOf(message.event)?.(message, exchange) ?? "proceed",
         deliver(exchange) {
-          if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
+          if (exchange.isWatched) wrapAcknowledgement(packet, exchange);
           next();
         },
         deny: (denied) => sendDenial(message, denied, acknowledge),
@@ -170,20 +178,24 @@ function sendDenial(
   const reply = answer ?? { error: denial, event };
   acknowledge?.(reply);
 
-  const hasReachedClient = acknowledge !== undefined && !unrequested.has(acknowledge);
-  if (answer !== null && !hasReachedClient) socket.emit("rate-limited", reply);
+  const isSilenced = answer === null;
+  if (!isSilenced && !reachesClient(acknowledge)) socket.emit("rate-limited", reply);
 }
 
 /** Socket.IO does not report when a handler has finished. So we pass it an acknowledgement that ends the exchange. */
-function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
+function wrapAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
   const original = popAcknowledgement(packet);
   const acknowledge: Acknowledge = (...answers) => {
     exchange.end({ sent: true, answer: answers[0] });
     original?.(...answers);
   };
 
-  if (original === undefined || unrequested.has(original)) unrequested.add(acknowledge);
+  if (!reachesClient(original)) localAcknowledgements.add(acknowledge);
   packet.push(acknowledge);
+}
+
+function reachesClient(acknowledge: Acknowledge | undefined): boolean {
+  return acknowledge !== undefined && !localAcknowledgements.has(acknowledge);
 }
 
 function popAcknowledgement(args: unknown[]): Acknowledge | undefined {

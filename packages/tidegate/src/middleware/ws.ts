@@ -1,4 +1,7 @@
 // "tidegate/ws": limits the connections and the messages of a WebSocket server of the package ws.
+//
+// Each connection and each message has an "exchange", which signals that it is over. That releases its concurrency
+// permit and decides its refund.
 
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
@@ -51,7 +54,7 @@ export type MessageOptions<Name extends string = string> = CallGuardOptions<
   Name
 >;
 
-/** A client with so many unsent bytes does not read, and gets no more denials. */
+/** If more bytes than this wait to be sent, the client is not reading, and gets no more denials. */
 const MAX_UNSENT_BYTES = 2 ** 20;
 
 /** The close code of WebSocket for a server that is overloaded. */
@@ -74,16 +77,17 @@ export function limitConnections<Name extends string>(
   });
 
   return async ({ req }, done) => {
-    // The exchange ends with the connection, which releases its concurrency permit. We also listen for "end", because
-    // before the upgrade, a socket stays half open if its client disconnects.
+    // An upgrade counts as answered once it is decided. A client that leaves earlier has abandoned it.
+    let isAnswered = false;
     const exchange = new ManualExchange();
-    let isDecided = false;
-    const endExchange = () => exchange.end({ sent: isDecided });
+    const endExchange = () => exchange.end({ sent: isAnswered });
+
+    // "close" is not enough: before the upgrade, a socket stays half open if its client disconnects.
     req.socket.once("end", endExchange).once("close", endExchange);
     if (!req.socket.readable) endExchange();
 
     const verdict = await decide(req, exchange);
-    isDecided = true;
+    isAnswered = true;
 
     if (verdict === "proceed") {
       done(true);

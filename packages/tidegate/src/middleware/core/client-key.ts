@@ -32,7 +32,7 @@ const DEFAULT_SETTINGS = { ipv6Prefix: DEFAULT_IPV6_PREFIX, warn: emitWarning };
 
 /**
  * Returns the key for a client whose address the framework has found. It follows the settings of the middleware that
- * handles `request`.
+ * handles `request`, and notes the key in the request's "visit", the state that its middlewares share.
  * @throws TidegateError INVALID_REQUEST, field "key", if the address is no IP address.
  */
 export function clientKey(request: object, client: Client): string {
@@ -71,17 +71,21 @@ export function forwardedKey(
 ): string {
   // Either the number of proxies, or a list of their IP ranges.
   const proxies = visitOf(request)?.settings.trustProxy ?? 0;
-  const isCount = typeof proxies === "number";
-  const isPeerTrusted = isCount ? proxies > 0 : hidesPeer || isProxy(String(peer), proxies);
-  const usesHeader = isPeerTrusted && Boolean(forwardedFor);
+  const hasRanges = typeof proxies !== "number";
+  const isPeerTrusted = hasRanges ? hidesPeer || isProxy(String(peer), proxies) : proxies > 0;
+  const hasHeader = Boolean(forwardedFor);
 
   return clientKey(request, {
-    address: usesHeader ? forwardedAddress(String(forwardedFor), proxies) : peer,
-    trustsAll: !isCount && proxies.some((range) => range.endsWith("/0")),
-    ignoresProxy: !isPeerTrusted && Boolean(forwardedFor),
+    address: hasHeader && isPeerTrusted ? forwardedAddress(String(forwardedFor), proxies) : peer,
+    trustsAll: hasRanges && proxies.some(coversAllAddresses),
+    ignoresProxy: hasHeader && !isPeerTrusted,
     isProxy: () => isPeerTrusted && lacksClient(String(forwardedFor ?? ""), proxies),
-    example: isCount ? "trustProxy: 1" : 'trustProxy: ["10.0.0.0/8"]',
+    example: hasRanges ? 'trustProxy: ["10.0.0.0/8"]' : "trustProxy: 1",
   });
+}
+
+function coversAllAddresses(range: string): boolean {
+  return range.endsWith("/0");
 }
 
 /** Returns the key for a client outside any middleware, from the headers of its request alone. */

@@ -21,8 +21,8 @@ import { formatHeaders } from "./response/middleware-headers.ts";
 import { addCheck, type Visit, visitOf } from "./visit.ts";
 
 /**
- * If a check took longer than this, the request is dropped if its client has left. After a quick check it is not,
- * because some clients never wait for a response, and without the middleware their requests would be handled.
+ * After a check that took this long, a request whose client has left is dropped. After a quicker one it proceeds:
+ * some clients never wait for a response, and without the middleware their requests would be handled.
  */
 const SLOW_CHECK_US = 50_000;
 
@@ -52,23 +52,31 @@ export class Decider<Request extends object, Response> {
   ): Promise<GuardResult> {
     const framework = this.#framework;
 
-    const askedAt = this.#clock.steady();
+    const askedAtUs = this.#clock.steady();
     const decision = await this.#checkOrReserve(request, response, questions);
     if (decision === "gone") return "gone";
 
-    const wasSlow = !framework.hasBacklog && this.#clock.steady() - askedAt > SLOW_CHECK_US;
+    // With a backlog, as of the messages on a socket, a long wait is normal.
+    const wasSlow = !framework.hasBacklog && this.#clock.steady() - askedAtUs > SLOW_CHECK_US;
     if (wasSlow && framework.exchange(request, response).abandoned()) return "gone";
 
-    const current = this.#withCurrentLimits(questions);
+    const currentQuestions = this.#withCurrentLimits(questions);
     if (isServiceClient(this.#limiter) && hasPendingDelay(decision)) {
       const exchange = framework.exchange(request, response);
       await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
       if (exchange.abandoned()) return "gone";
     }
 
-    const descriptions = current.map(({ description }) => description);
+    const descriptions = currentQuestions.map(({ description }) => description);
     const description = combineDescriptions(descriptions, decision);
-    return this.#publish(request, response, visitOf(request)!, current, description, decision);
+    return this.#publish(
+      request,
+      response,
+      visitOf(request)!,
+      currentQuestions,
+      description,
+      decision,
+    );
   }
 
   /** Like `ask`, but without a promise if the limiter can decide in memory. It ignores the option `refundWhen`. */
@@ -91,6 +99,7 @@ export class Decider<Request extends object, Response> {
   ): Promise<Decision | "gone"> {
     const limiter = this.#limiter;
     const hints = this.#framework.hasBacklog ? {} : SHORT_QUEUE;
+    // For each question, the application's `refundWhen`, unless there is nothing to refund.
     const refundTests = questions.map(({ request: { policy, cost } }) =>
       cost === 0 ? undefined : entryFor(this.#refundWhen, policy),
     );
@@ -100,6 +109,7 @@ export class Decider<Request extends object, Response> {
       return (limiter as HintedLimiter).check(requestsOf(questions), undefined, hints);
     }
 
+    // The exchange signals the end of the response, which also ends the reservation.
     const exchange = this.#framework.exchange(request, response);
     if (!mayRefund) return reserveUntilOver(limiter, questions, exchange, hints);
 

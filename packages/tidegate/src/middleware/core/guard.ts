@@ -8,10 +8,10 @@
 import { TidegateError } from "../../errors.ts";
 import type { Cost } from "../../limiter.ts";
 import { validateCost } from "../../policy/request.ts";
+import { watchCreation } from "./created-per-request.ts";
 import { Decider, isServiceClient } from "./decider.ts";
 import type { Framework } from "./framework.ts";
 import { type GuardResult, toError } from "./guard-result.ts";
-import { watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
   type ByRequest,
@@ -21,11 +21,11 @@ import {
   validatePolicy,
   validateSettings,
 } from "./options/options.ts";
-import { isByPolicy, requireByPolicy, valueFor } from "./options/per-policy.ts";
+import { distinguishesPolicies, rejectSharedOptions, valueFor } from "./options/per-policy.ts";
 import { createQuestion, questionFromOptions, validateKey } from "./question.ts";
 import { beginVisit } from "./visit.ts";
 
-type Later<Value> = Value | Promise<Value>;
+type MaybePromise<Value> = Value | Promise<Value>;
 
 /** All the options that matter on the fast path. */
 interface FastPathOptions<Request> {
@@ -55,14 +55,14 @@ export class Guard<Request extends object, Response> {
 
     if (typeof options.policy !== "function") {
       const policies = policyList(options.policy);
-      requireByPolicy(options, policies);
+      rejectSharedOptions(options, policies);
       for (const name of policies) validatePolicy(options, name);
     }
     this.#fastPath = findFastPath(options, framework.clientIp);
   }
 
   /** Decides a request, without a promise if possible. Never throws: an error becomes a rejected promise. */
-  decide(request: Request, response: Response): Later<GuardResult> {
+  decide(request: Request, response: Response): MaybePromise<GuardResult> {
     try {
       this.#watchCreation(request);
       const result = this.#fastPath
@@ -76,15 +76,19 @@ export class Guard<Request extends object, Response> {
     }
   }
 
-  /** In the benchmark "middleware", this takes at least 20 % less time than a synchronous path for all options. */
+  /**
+   * Decides without a promise if the key and the cost are plain values. In the benchmark "middleware", this takes at
+   * least 20 % less time than a synchronous path that supports all options.
+   */
   #takeFastPath(
     request: Request,
     response: Response,
     { policy, keyOf, cost: costOption }: FastPathOptions<Request>,
-  ): Later<GuardResult> {
+  ): MaybePromise<GuardResult> {
+    // The "visit" is the state that all middlewares on this request's path share.
     const visit = beginVisit(request, this.#settings);
 
-    // Anything but a string and a number, such as a promise, is left to the rest of the general path.
+    // Any other key or cost, such as a promise, joins the general path at its last step.
     const key = keyOf(request);
     const cost = typeof key === "string" ? evaluateCost(costOption, request) : undefined;
     if (typeof key !== "string" || typeof cost !== "number") {
@@ -106,7 +110,7 @@ export class Guard<Request extends object, Response> {
     const chosen = typeof policy === "function" ? await policy(request) : policy;
     if (Array.isArray(chosen) && chosen.length === 0) return "proceed";
     const policies = policyList(chosen);
-    requireByPolicy(this.#options, policies);
+    rejectSharedOptions(this.#options, policies);
 
     const { clientIp } = this.#framework;
     const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
@@ -123,7 +127,7 @@ export class Guard<Request extends object, Response> {
     response: Response,
     policies: readonly string[],
     pendingKeys: readonly unknown[],
-    pendingCost?: Later<Cost>,
+    pendingCost?: MaybePromise<Cost>,
   ): Promise<GuardResult> {
     // Await both at once, so that neither can reject without a handler.
     const [cost, givenKeys] = await Promise.all([pendingCost, Promise.all(pendingKeys)]);
@@ -151,13 +155,17 @@ function findFastPath<Request>(
   clientIp: KeyFunction<Request>,
 ): FastPathOptions<Request> | undefined {
   const { limiter, policy, key, cost, skip, refundWhen, plan, limits } = options;
-  if (typeof policy !== "string" || isByPolicy(key) || isByPolicy(cost)) return undefined;
+  if (typeof policy !== "string" || distinguishesPolicies(key) || distinguishesPolicies(cost))
+    return undefined;
   if (skip || refundWhen || plan || limits || isServiceClient(limiter)) return undefined;
   return { policy, keyOf: key ?? clientIp, cost: cost ?? 1 } as FastPathOptions<Request>;
 }
 
 /** A cost in a promise is validated later, when it has arrived. */
-function evaluateCost<Request>(option: ByRequest<Cost, [Request]>, request: Request): Later<Cost> {
+function evaluateCost<Request>(
+  option: ByRequest<Cost, [Request]>,
+  request: Request,
+): MaybePromise<Cost> {
   const cost = typeof option === "function" ? option(request) : option;
   const isPromise = cost instanceof Object && "then" in cost;
   if (!isPromise) validateCost(cost);

@@ -14,6 +14,7 @@ import { optionalValueFor, valueFor } from "./options/per-policy.ts";
 type PolicyRequest = CheckRequest & { readonly policy: string };
 
 export interface Question {
+  /** The request to the limiter, as opposed to the incoming one. */
   readonly request: PolicyRequest;
   /** The limits that apply to the key, for the headers. */
   readonly description: PolicyDescription;
@@ -72,14 +73,15 @@ export function createQuestion(limiter: Limiter, request: PolicyRequest): Questi
   // The names differ if the requested policy does not exist, and the limiter's default policy stands in for it.
   const policy = description.name;
 
-  // A client of the service may describe a key as unlimited although its override has ended: it receives that news
-  // only with the next decision. So be prepared for the policy's own limits.
-  const expected = description.limits.length > 0 ? description : limiter.describe(policy);
+  // If the limiter runs in the Tidegate service, it may describe a key as unlimited although that exception has ended.
+  // The news comes only with the next decision, so be prepared for the policy's own limits.
+  const isUnlimited = description.limits.length === 0;
+  const mayApply = isUnlimited ? limiter.describe(policy) : description;
 
   return {
     request: policy === request.policy ? request : { ...request, policy },
     description,
-    isPlain: request.cost === 0 || hasPlainLimits(expected),
+    isPlain: request.cost === 0 || hasPlainLimits(mayApply),
   };
 }
 

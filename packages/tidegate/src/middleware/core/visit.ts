@@ -31,7 +31,7 @@ type Visited = Record<symbol, Visit | undefined>;
 
 const NO_CHECKS: readonly MiddlewareCheck[] = [];
 
-/** Starts the turn of one more middleware. The checks of earlier ones are kept. */
+/** Call it when a middleware receives the request. It replaces the visit by one with the same checks. */
 export function beginVisit(request: object, settings: MiddlewareSettings): Visit {
   const visit = { settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
   (request as Visited)[VISIT] = visit;
@@ -48,7 +48,7 @@ export function forgetVisit(request: object): void {
 
 /** Records a check. Warns if an earlier middleware has already charged the request to the same count. */
 export function addCheck(visit: Visit, check: MiddlewareCheck, warn: Warn): void {
-  // The usual case, apart for speed.
+  // Most requests pass only one middleware. This shortcut is for speed.
   if (visit.checks.length === 0) {
     visit.checks = [check];
     return;

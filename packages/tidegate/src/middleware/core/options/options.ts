@@ -93,6 +93,8 @@ export interface MiddlewareSettings {
 }
 
 const CALLBACKS = ["skip", "onDenied", "onWarning"];
+/** The callbacks that only some frameworks have. */
+const EXTRA_CALLBACKS = ["onError", "ip"];
 export const COMMON_OPTIONS = ["limiter", "policy", ...PER_POLICY, "ipv6Prefix", ...CALLBACKS];
 
 /**
@@ -107,6 +109,7 @@ export function validateSettings(
   rejectShortForm(options);
   validateOptions("rateLimit", options, [...COMMON_OPTIONS, ...extraOptions]);
 
+  // Headers are on by default wherever the framework can send them.
   const canSendHeaders = extraOptions.includes("headers");
   const { limiter, cost = 1, headers = canSendHeaders, trustProxy = 0 } = options;
   validateLimiter(limiter);
@@ -116,7 +119,7 @@ export function validateSettings(
 
   return {
     version: readHeaderVersion(headers),
-    legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
+    legacyHeaders: readBooleanOrWord("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
     trustProxy: validateTrustProxy(trustProxy),
     warn: options.onWarning ?? emitWarning,
@@ -130,7 +133,7 @@ function validateLimiter(limiter: Partial<Limiter> | null | undefined): void {
 }
 
 function validateCostOption(cost: NonNullable<AnyOptions<never>["cost"]>): void {
-  if (typeof cost === "function" || isTable(cost)) return;
+  if (dependsOnRequest(cost)) return;
 
   try {
     validateCost(cost);
@@ -142,8 +145,7 @@ function validateCostOption(cost: NonNullable<AnyOptions<never>["cost"]>): void 
 }
 
 function validateFunctions(options: OptionsWithoutPolicy): void {
-  // Only some frameworks have `onError` and `ip`.
-  for (const field of [...CALLBACKS, "onError", "ip"]) {
+  for (const field of [...CALLBACKS, ...EXTRA_CALLBACKS]) {
     validateFunction(field, Reflect.get(options, field));
   }
   for (const field of ["key", "refundWhen"] as const) {
@@ -151,7 +153,7 @@ function validateFunctions(options: OptionsWithoutPolicy): void {
   }
 }
 
-/** Checks the options that have an entry for each policy, such as `key: { user: (req) => req.user.id }`. */
+/** Checks the "tables": options with an entry for each policy, such as `key: { user: (req) => req.user.id }`. */
 function validateTables(options: OptionsWithoutPolicy): void {
   for (const field of PER_POLICY) {
     const option = options[field];
@@ -166,7 +168,7 @@ function validateTables(options: OptionsWithoutPolicy): void {
 }
 
 function readHeaderVersion(headers: boolean | HeaderVersion): HeaderVersion | undefined {
-  const choice = validateSwitch("headers", headers, HEADER_VERSIONS);
+  const choice = readBooleanOrWord("headers", headers, HEADER_VERSIONS);
   if (choice === false) return undefined;
   return choice === true ? HEADER_VERSIONS.at(-1) : choice;
 }
@@ -203,9 +205,15 @@ export function policyList(policy: string | readonly string[]): readonly string[
 /** Rejects an unknown policy, and a fixed plan or fixed limits that it cannot use. */
 export function validatePolicy({ limiter, plan, limits }: AnyOptions<never>, policy: string): void {
   limiter.describe(policy, undefined, {
-    plan: typeof plan === "function" || isTable(plan) ? undefined : (plan ?? undefined),
-    limits: typeof limits === "function" || isTable(limits) ? undefined : (limits ?? undefined),
+    plan: dependsOnRequest(plan) ? undefined : (plan ?? undefined),
+    limits: dependsOnRequest(limits) ? undefined : (limits ?? undefined),
   });
+}
+
+function dependsOnRequest(
+  option: unknown,
+): option is ((...args: never[]) => unknown) | Record<string, unknown> {
+  return typeof option === "function" || isTable(option);
 }
 
 /** Like `requireFunction`, for an option that may be left out. */
@@ -219,7 +227,7 @@ export function requireFunction(field: FieldName, value: unknown): void {
 }
 
 /** Checks an option that is true, false or one of some words. Default false. */
-function validateSwitch<Word extends string>(
+function readBooleanOrWord<Word extends string>(
   field: string,
   value: boolean | Word | undefined,
   words: readonly Word[],

@@ -35,7 +35,7 @@ export async function valueFor<Value, Request>(
   const entry = entryFor(option, policy);
   if (entry === undefined) return fallback(request);
   if (typeof entry !== "function") return entry as Value;
-  return isByPolicy(entry) ? entry(request, policy) : entry(request);
+  return declaresPolicyParameter(entry) ? entry(request, policy) : entry(request);
 }
 
 /** Like `valueFor`, for an option without a default. Null counts as not set. */
@@ -60,7 +60,7 @@ export function entryFor(option: unknown, policy: string): unknown {
 }
 
 /** @throws TidegateError INVALID_OPTION if an option would apply to all of several policies. */
-export function requireByPolicy(options: PerPolicyOptions, policies: readonly string[]): void {
+export function rejectSharedOptions(options: PerPolicyOptions, policies: readonly string[]): void {
   if (policies.length === 1) return;
 
   for (const field of PER_POLICY) {
@@ -78,12 +78,16 @@ export function isSameForAllPolicies(field: PerPolicyField, option: unknown): bo
   if (option === undefined || option === null) return false;
   // The second parameter of `refundWhen` is the response, and not the name of a policy.
   if (field === "refundWhen") return !isTable(option);
-  return !isByPolicy(option);
+  return !distinguishesPolicies(option);
 }
 
 /** Whether an option is a table, or a function that declares the policy as its second parameter. */
-export function isByPolicy(option: unknown): boolean {
-  return typeof option === "function" ? option.length > 1 : isTable(option);
+export function distinguishesPolicies(option: unknown): boolean {
+  return typeof option === "function" ? declaresPolicyParameter(option) : isTable(option);
+}
+
+function declaresPolicyParameter(optionFunction: { readonly length: number }): boolean {
+  return optionFunction.length > 1;
 }
 
 /** A cost by unit, such as `{ tokens: 500 }`, is an object too. Its numbers distinguish it from a table. */

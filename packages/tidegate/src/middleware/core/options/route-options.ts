@@ -20,15 +20,15 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
 ): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
-  const createFor = (override: object) => {
+  const createWithOverride = (override: object) => {
     const options = { ...inheritedDefaults(defaults, override), ...override };
     return create(options as unknown as Options);
   };
-  const findOrCreate = memoize(createFor);
+  const findOrCreate = memoize(createWithOverride);
 
   // Without a default policy, this middleware is never used. It is created anyway, to check the defaults at start.
   const noPolicies = () => [];
-  const defaultMiddleware = createFor({ policy: defaults.policy ?? noPolicies });
+  const defaultMiddleware = createWithOverride({ policy: defaults.policy ?? noPolicies });
 
   return (override) => {
     if (override === undefined) {

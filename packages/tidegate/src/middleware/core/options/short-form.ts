@@ -51,8 +51,8 @@ export function toLongForm<Options extends AnyShortForm>(
 
   // A dev server runs this call again after each edit, which would open one more connection to the store. Anywhere
   // else, a second call is a second middleware, and may have another store.
-  const isReloaded = name !== undefined && isDevServer();
-  const singleton = isReloaded ? `limitRequests:${name}` : undefined;
+  const mayBeReloaded = name !== undefined && isDevServer();
+  const singleton = mayBeReloaded ? `limitRequests:${name}` : undefined;
 
   // The application cannot reach this limiter, so its warnings, as about a failed store, also go to `onWarning`.
   const { onWarning } = options;

@@ -39,14 +39,14 @@ export function combineHeaders(checks: readonly DecisionHeaders[]): RateLimitHea
   if (checks.length === 1) return checks[0]!.headers;
 
   const merged = mostRestrictiveFields(checks);
-  const withLists = checks.filter(usesDraft11);
-  if (withLists.length === 0) return merged;
+  const draft11Checks = checks.filter(usesDraft11);
+  if (draft11Checks.length === 0) return merged;
 
   // Denials come first, because some clients, such as huggingface_hub, read only the first item.
-  withLists.sort((a, b) => Number(a.decision.allowed) - Number(b.decision.allowed));
+  draft11Checks.sort((a, b) => Number(a.decision.allowed) - Number(b.decision.allowed));
 
-  const policyItems = new Set(withLists.map(({ headers }) => headers["RateLimit-Policy"]));
-  const byLimitName = groupBy(withLists, ({ decision }) => decision.limitName);
+  const policyItems = new Set(draft11Checks.map(({ headers }) => headers["RateLimit-Policy"]));
+  const byLimitName = groupBy(draft11Checks, ({ decision }) => decision.limitName);
   const limitItems = [...byLimitName.values()].map(
     (group) => mostRestrictiveFields(group).RateLimit,
   );
@@ -64,6 +64,7 @@ function usesDraft11({ headers }: DecisionHeaders): boolean {
 
 /** Takes each field from a denial, or else from the decision with the fewest remaining units. */
 function mostRestrictiveFields(checks: readonly DecisionHeaders[]): RateLimitHeaders {
+  // A denial ranks below an allowed request with 0 units left. Later fields overwrite earlier ones.
   const roomOf = ({ decision }: DecisionHeaders) => (decision.allowed ? decision.remaining : -1);
   const loosestFirst = checks.toSorted((a, b) => roomOf(b) - roomOf(a));
   return Object.assign({}, ...loosestFirst.map(({ headers }) => headers));

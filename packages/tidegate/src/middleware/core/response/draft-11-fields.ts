@@ -9,7 +9,7 @@
 // - `r` is the number of units left. `t` is the time until there are more, at least 1; in a denial, it equals
 //   Retry-After. It is absent if the whole limit is left, if no wait helps, and for permits.
 //
-// Soft limits are sent too, with a mark, because clients should keep to them.
+// Soft limits, which deny nothing, are sent with a mark, because clients should keep to them.
 
 import { isPermits } from "../../../algorithms/dispatch.ts";
 import type { Decision } from "../../../decisions/decision.ts";
@@ -27,7 +27,7 @@ export function draft11Fields(
   const { limitName, remaining } = decision;
   const deciding = limits.find(({ limit }) => limit.name === limitName);
 
-  // A block has a limit of 0, and is not among the limits of the policy. So it needs an item of its own.
+  // A blocked key is denied by a limit of 0 that the policy does not list. So that limit needs an item of its own.
   const isBlock = decision.limit <= 0 && deciding === undefined;
   const policies = isBlock ? withBlockItem(policyField, limitName) : policyField;
   if (policies === "") return {};
@@ -85,6 +85,8 @@ function withBlockItem(policyField: string, name: string): string {
 }
 
 const DAY_SECONDS = 86_400;
+const MONTH_DAYS = { shortest: 28, longest: 31 };
+const YEAR_DAYS = { shortest: 365, longest: 366 };
 
 /** Returns the parameter `w` of a limit. */
 export function windowSeconds({ algorithm, windowMs }: LimitDescription): number {
@@ -93,7 +95,7 @@ export function windowSeconds({ algorithm, windowMs }: LimitDescription): number
 
   // A description has the shortest length of a month or a year. Send the longest, because that understates the rate.
   const days = seconds / DAY_SECONDS;
-  if (days === 28) return 31 * DAY_SECONDS;
-  if (days === 365) return 366 * DAY_SECONDS;
+  if (days === MONTH_DAYS.shortest) return MONTH_DAYS.longest * DAY_SECONDS;
+  if (days === YEAR_DAYS.shortest) return YEAR_DAYS.longest * DAY_SECONDS;
   return days * DAY_SECONDS;
 }

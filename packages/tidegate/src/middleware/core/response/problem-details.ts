@@ -54,8 +54,8 @@ export function denialProblem(decision: Decision): QuotaExceededProblem | Reduce
 
 /** Whether the limiter denied the request because its store failed or was overloaded, and not because of a limit. */
 function isDeniedForCapacity(decision: Decision): boolean {
-  // "fail-open" never denies. If a denial has that source, the store failed for one policy of a list, and a limit of
-  // another policy has denied the request.
+  // A list of policies can be denied with the source "fail-open": the store failed for one policy, which allowed the
+  // request, and a limit of another policy has denied it.
   const isFromLimit = isCounted(decision) || decision.source === "fail-open";
   return !isFromLimit && decision.retryAfterMs !== null;
 }

@@ -18,6 +18,7 @@ export function resetSeconds(decision: Decision, { limits }: PolicyDescription):
   const untilFull = Math.ceil(decision.resetAfterMs / 1_000);
   if (decision.remaining > 0) return untilFull;
 
+  // Nothing is left. Clients should return when there is a unit and a retry can pass, but no later than the full reset.
   const deciding = limits.find(({ name }) => name === decision.limitName);
   const untilMore = secondsUntilMore(decision, deciding) ?? untilFull;
   const untilRetry = wholeSeconds(decision.retryAfterMs ?? 0);
@@ -25,7 +26,7 @@ export function resetSeconds(decision: Decision, { limits }: PolicyDescription):
 }
 
 /**
- * Returns the whole seconds until the limit has more room, or undefined if there is no such time.
+ * Returns the whole seconds until the limit has more room, or undefined if it is unused or no time can be given.
  * @param deciding the limit that the decision describes, if the policy lists it. It does not list a block.
  */
 export function secondsUntilMore(
@@ -43,7 +44,7 @@ export function secondsUntilMore(
   return wholeSeconds(deciding === undefined ? resetAfterMs : nextUnitMs(deciding, decision));
 }
 
-/** Returns the time until the limit has one more unit. If the decision does not determine it, returns the latest. */
+/** Returns the time until the limit has one more unit, or an upper bound if the decision does not determine it. */
 function nextUnitMs(deciding: LimitDescription, decision: Decision): number {
   const { limit, remaining, resetAfterMs, nextUnitAfterMs } = decision;
   if (nextUnitAfterMs !== undefined) return nextUnitAfterMs;
@@ -57,7 +58,7 @@ function nextUnitMs(deciding: LimitDescription, decision: Decision): number {
     case "sliding-window":
       return nextUnitOfSlidingWindowMs(deciding, decision, used);
     default:
-      // The end of the window. For a log, only the time when its last entry expires is available.
+      // All units of a fixed window return at its end. For a log, we know only when its last entry expires.
       return resetAfterMs;
   }
 }

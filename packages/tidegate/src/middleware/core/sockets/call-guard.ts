@@ -1,5 +1,6 @@
 // Decides connections, messages and calls of sockets and gRPC. These servers have no error handler for a middleware, so
-// an error is logged and becomes a denial.
+// an error is logged and becomes a denial. A "denial" is our default reply, and an "answer" is one that the application
+// returns from `onDenied` to replace it.
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { MAX_WAIT_MS } from "../../../options/duration.ts";

@@ -5,9 +5,11 @@ import { ManualExchange, type RequestOutcome } from "../exchange.ts";
 import type { Denied, Verdict } from "./call-guard.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
-const MAX_OPEN = 10_000;
+const MAX_OPEN_MESSAGES = 10_000;
 /** Maximum size of the messages that wait behind the first. The server's own setting bounds a single message. */
 const MAX_QUEUED_BYTES = 32 * 2 ** 20;
+/** The assumed size of a property in memory, without its name and its contents. */
+const BYTES_PER_PROPERTY = 8;
 
 interface QueuedMessage {
   readonly bytes: number;
@@ -18,7 +20,7 @@ interface QueuedMessage {
 /** The steps for one message. Its `exchange` signals that the message is over, which releases a concurrency permit. */
 interface InboxSteps<Answer, Result extends RequestOutcome> {
   decide(exchange: ManualExchange<Result>): Promise<Verdict<Answer>> | "proceed";
-  /** Calls the handler. If the exchange is watched, it must end it when the handler has finished. */
+  /** Calls the handler. If a permit or a refund waits for the exchange, ends it when the handler has finished. */
   deliver(exchange: ManualExchange<Result>): void;
   deny(denied: Denied<Answer>): void;
 }
@@ -28,7 +30,7 @@ export class Inbox<Result extends RequestOutcome> {
   readonly #queue = new Set<QueuedMessage>();
   #queuedBytes = 0;
   /** The exchanges of the queued messages, and of delivered ones whose permit or refund still waits for the handler. */
-  readonly #open = new Set<ManualExchange<Result>>();
+  readonly #openExchanges = new Set<ManualExchange<Result>>();
   #hasOverflowed = false;
   readonly #unanswered: Result;
 
@@ -42,7 +44,8 @@ export class Inbox<Result extends RequestOutcome> {
    * because no later message may follow a dropped one.
    */
   accepts(): boolean {
-    const isFull = this.#open.size >= MAX_OPEN || this.#queuedBytes >= MAX_QUEUED_BYTES;
+    const isFull =
+      this.#openExchanges.size >= MAX_OPEN_MESSAGES || this.#queuedBytes >= MAX_QUEUED_BYTES;
     if (isFull) this.#hasOverflowed = true;
     return !this.#hasOverflowed;
   }
@@ -52,7 +55,7 @@ export class Inbox<Result extends RequestOutcome> {
     { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    this.#open.add(exchange);
+    this.#openExchanges.add(exchange);
     const message = this.#enqueue(data);
 
     const verdict = await decide(exchange);
@@ -63,7 +66,7 @@ export class Inbox<Result extends RequestOutcome> {
       };
     } else {
       this.#dequeue(message);
-      this.#open.delete(exchange);
+      this.#openExchanges.delete(exchange);
       exchange.end(this.#unanswered);
       if (verdict !== "gone") deny(verdict);
     }
@@ -73,11 +76,12 @@ export class Inbox<Result extends RequestOutcome> {
 
   /** Releases the permits and ends the waits of all messages. */
   close(): void {
-    for (const exchange of this.#open) exchange.end(this.#unanswered);
+    for (const exchange of this.#openExchanges) exchange.end(this.#unanswered);
   }
 
   #enqueue(data: unknown): QueuedMessage {
-    const message = { bytes: this.#queue.size === 0 ? 0 : estimateSize(data) };
+    const waitsBehindAnother = this.#queue.size > 0;
+    const message = { bytes: waitsBehindAnother ? estimateSize(data) : 0 };
     this.#queue.add(message);
     this.#queuedBytes += message.bytes;
     return message;
@@ -99,9 +103,9 @@ export class Inbox<Result extends RequestOutcome> {
 
   #forgetWhenOver(exchange: ManualExchange<Result>): void {
     if (exchange.isWatched) {
-      exchange.onceOver(() => this.#open.delete(exchange));
+      exchange.onceOver(() => this.#openExchanges.delete(exchange));
     } else {
-      this.#open.delete(exchange);
+      this.#openExchanges.delete(exchange);
     }
   }
 }
@@ -114,7 +118,7 @@ function estimateSize(data: unknown): number {
   const objects = new Set<object>([[data]]);
   for (const object of objects) {
     for (const [name, value] of Object.entries(object)) {
-      bytes += 8 + name.length;
+      bytes += BYTES_PER_PROPERTY + name.length;
       if (typeof value === "string") {
         bytes += value.length;
       } else if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {

@@ -5,7 +5,7 @@
 //   and Bun loses its default type.
 // - Read a clone of it, and send the original unchanged. That suits only bodies that are short and already complete.
 //
-// Each runtime has its own limits to both, and so its own function below.
+// The runtimes differ in which way works when, so each has its own function below.
 
 import { IS_NODE, IS_WORKER } from "../../../platform/node-module.ts";
 import { systemScheduler, systemTimer } from "../../../runtime/system.ts";
@@ -24,7 +24,7 @@ export interface Delivery {
 type Pipe = Pick<TransformStream, "readable" | "writable">;
 
 /** A body without a reader after this time was discarded, for example by an outer middleware. */
-const UNREAD_MS = 1_000;
+const MAX_UNREAD_MS = 1_000;
 
 /** The longest body that is cloned. The clone is read at once, so the original waits in memory for a slow client. */
 const MAX_CLONED_BYTES = 4 * 2 ** 20;
@@ -54,7 +54,7 @@ async function watchInNode(
   const pipe = createPipe();
   const piping = sendThrough(pipe, body, delivery);
 
-  const isComplete = !headers.has("transfer-encoding") && (await withinTick(piping));
+  const isComplete = !headers.has("transfer-encoding") && (await succeedsWithinTick(piping));
   if (!isComplete) return new Response(pipe.readable, { status, statusText, headers });
 
   const chunks: Uint8Array<ArrayBuffer>[] = [];
@@ -92,7 +92,8 @@ async function watchInWorker(
   delivery: Delivery,
 ): Promise<Response> {
   const clone = new CloneReader(clonedBody);
-  if (declaredLength(response) <= MAX_CLONED_BYTES || (await clone.endsWithinTick())) {
+  const isDeclaredShort = declaredLength(response) <= MAX_CLONED_BYTES;
+  if (isDeclaredShort || (await clone.endsWithinTick())) {
     clone.reportEndTo(delivery);
     return response;
   }
@@ -117,7 +118,7 @@ class CloneReader {
   }
 
   endsWithinTick(): Promise<boolean> {
-    return withinTick(this.#reading);
+    return succeedsWithinTick(this.#reading);
   }
 
   reportEndTo(delivery: Delivery): void {
@@ -149,7 +150,7 @@ function sendThrough(pipe: Pipe, body: ReadableStream, delivery: Delivery): Prom
   const piping = body.pipeTo(pipe.writable).then(() => true as const);
   finishAfter(piping, delivery);
 
-  const cancelTimer = systemTimer.after(UNREAD_MS, () => {
+  const cancelTimer = systemTimer.after(MAX_UNREAD_MS, () => {
     if (!pipe.readable.locked) delivery.finish({ sent: false });
   });
   delivery.onceOver(cancelTimer);
@@ -163,8 +164,8 @@ function finishAfter(sending: Promise<unknown>, delivery: Delivery): Promise<voi
   );
 }
 
-/** Returns false if the work fails, or outlasts this tick of the event loop. A body in memory ends before that. */
-function withinTick(work: Promise<boolean>): Promise<boolean> {
+/** Whether the work resolves with true in this tick of the event loop, as the reading of a body in memory does. */
+function succeedsWithinTick(work: Promise<boolean>): Promise<boolean> {
   return new Promise((resolve) => {
     work.then(resolve, () => resolve(false));
     systemScheduler.afterTick(() => resolve(false));

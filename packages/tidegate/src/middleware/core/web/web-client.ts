@@ -34,11 +34,11 @@ export function webKey(guarded: object, client: WebClient): string {
 
   if (ip !== undefined) {
     const address = ip();
-    // If the header lacks this address, it is probably that of a proxy, as with getClientAddress() of SvelteKit behind
-    // nginx.
+    // An address that the header lists is the client's. Any other is probably a proxy's, as with getClientAddress() of
+    // SvelteKit behind nginx.
     const isClient = forwardedFor?.includes(String(address));
-    const keyOf = isClient ? knownClientKey : forwardedKey;
-    return keyOf(guarded, address, forwardedFor);
+    if (isClient) return knownClientKey(guarded, address, forwardedFor);
+    return forwardedKey(guarded, address, forwardedFor);
   }
 
   // Only on Cloudflare: anywhere else, clients could set this header themselves.

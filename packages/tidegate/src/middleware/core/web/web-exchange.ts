@@ -72,7 +72,7 @@ export class WebExchange extends ManualExchange<WebOutcome> implements Delivery 
     this.end({ status: this.#status, sent });
   }
 
-  /** A Worker cancels all pending calls of a request with its response. On other runtimes, `start` is not called. */
+  /** Once it has responded, a Worker cancels all pending work unless told to wait. Elsewhere, this does nothing. */
   keepWorkerAlive(start: () => Promise<void>): void {
     const context = this.#findContext() as WorkerContext | undefined;
     context?.waitUntil?.(start());

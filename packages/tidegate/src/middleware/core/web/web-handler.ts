@@ -32,7 +32,7 @@ export interface RateLimitOptions<
 }
 
 /** For each request in progress, the sources of its IP address. `clientIp(request)` has no other way to reach them. */
-const clients = sharedByCopies("webClients", () => new WeakMap<Request, WebClient>());
+const clientByRequest = sharedByCopies("webClients", () => new WeakMap<Request, WebClient>());
 
 /**
  * Returns a handler that checks each request first.
@@ -49,20 +49,23 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
   const { ip, onDenied } = options;
 
   return async function rateLimited(request, ...rest) {
+    // Most runtimes pass their server after the request. Cloudflare Workers pass `env` and then their context.
+    const server = rest[0];
+    const findWorkerContext = () => rest[1];
+
     // Limited handlers can be nested. The inner one then inherits the sources of the address from the outer one.
-    const outer = clients.get(request);
+    const outer = clientByRequest.get(request);
     const isOutermost = outer === undefined;
-    clients.set(request, {
+    clientByRequest.set(request, {
       request,
-      server: rest[0] ?? outer?.server,
+      server: server ?? outer?.server,
       ip: ip ? () => ip(request, ...rest) : outer?.ip,
     });
 
     // Tests often send the same Request again, so drop the decisions of its previous run.
     if (isOutermost) forgetVisit(request);
 
-    // In Cloudflare Workers, the arguments are (request, env, context).
-    const exchange = new WebExchange(request, () => rest[1]);
+    const exchange = new WebExchange(request, findWorkerContext);
     const next = () => handler(request, rest, exchange);
     try {
       const result = await guard.decide(request, exchange);
@@ -83,7 +86,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       exchange.end({ status: 500, sent: true });
       throw error;
     } finally {
-      if (isOutermost) clients.delete(request);
+      if (isOutermost) clientByRequest.delete(request);
     }
   };
 }
@@ -121,7 +124,11 @@ export function clientIp(
   if (!isRequest) return headersKey(source, options);
   if (options !== undefined) return headersKey(source.headers, options);
 
-  const client = clients.get(source) ?? { request: source, server: undefined, ip: undefined };
+  const client = clientByRequest.get(source) ?? {
+    request: source,
+    server: undefined,
+    ip: undefined,
+  };
   return webKey(source, client);
 }
 
