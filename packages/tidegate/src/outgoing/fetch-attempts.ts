@@ -1,12 +1,12 @@
 // One attempt of `limitFetch`: it waits until the limiter allows the call, sends it, and pauses its key if the API's
-// response asks for that. Retries are left to the caller.
+// response asks for that. A pause holds back all calls with that key. Retries are left to the caller.
 
 import type { CheckRequest, KeyRequest, Limiter, Reservation } from "../limiter.ts";
 import { denialProblem, PROBLEM_HEADERS } from "../middleware/core/response/problem-details.ts";
 import { MAX_WAIT_MS } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { LimitFetchOptions } from "./options.ts";
-import { PAUSED, Pauses } from "./pauses/pauses.ts";
+import { PAUSE_MESSAGE, Pauses } from "./pauses/pauses.ts";
 import { parseDurationOption, sleep } from "./time.ts";
 import { isWebStream, watchStream, withBody } from "./watch-stream.ts";
 
@@ -48,38 +48,39 @@ export class FetchAttempts {
 
     // The limiter enforces most pauses. Only a pause that could not be stored there must be waited out here.
     const pauseMs = this.#pauses.localPauseMs(key);
-    if (pauseMs > call.remainingWaitMs()) return notSent({ status: 429, detail: PAUSED }, pauseMs);
+    if (pauseMs > call.remainingWaitMs())
+      return notSent({ status: 429, detail: PAUSE_MESSAGE }, pauseMs);
     await sleep(this.#limiter, pauseMs, signal);
 
     // schedule() resolves only when the body has arrived, so a response takes a shortcut to the caller.
     const headersArrived = withResolvers<Attempt>();
-    const useTurn = (reservation: Reservation) =>
-      this.#useTurn(call, reservation, headersArrived.resolve);
+    const sendReserved = (reservation: Reservation) =>
+      this.#sendReserved(call, reservation, headersArrived.resolve);
 
-    const finished = this.#limiter
-      .schedule({ ...key, cost }, useTurn, waitOptionsOf(call))
-      .then((turn) => {
-        if (!turn.allowed) return notSent(denialProblem(turn), turn.retryAfterMs);
-        return turn.value === "needs-new-turn" ? this.attempt(call) : turn.value;
+    const scheduled = this.#limiter
+      .schedule({ ...key, cost }, sendReserved, waitOptionsOf(call))
+      .then((result) => {
+        if (!result.allowed) return notSent(denialProblem(result), result.retryAfterMs);
+        return result.value === "paused-meanwhile" ? this.attempt(call) : result.value;
       });
-    return Promise.race([headersArrived.promise, finished]);
+    return Promise.race([headersArrived.promise, scheduled]);
   }
 
   /**
    * Sends a call that the limiter has allowed. The limiter holds the call's permit until this method has finished.
    * @param onHeaders receives the result early, while the body is still arriving.
    */
-  async #useTurn(
+  async #sendReserved(
     call: FetchCall,
     reservation: Reservation,
     onHeaders: (attempt: Attempt) => void,
-  ): Promise<Attempt | "needs-new-turn"> {
+  ): Promise<Attempt | "paused-meanwhile"> {
     const { key, signal } = call;
 
     // A local pause began while the call waited. Give the units back, and queue again after the pause.
     if (this.#pauses.localPauseMs(key) > 0) {
       await this.#limiter.settle(reservation, 0);
-      return "needs-new-turn";
+      return "paused-meanwhile";
     }
 
     const mayRetry = this.#obeysPauses(key, reservation);
@@ -98,7 +99,7 @@ export class FetchAttempts {
     }
   }
 
-  /** No pause holds back an unlimited key, or a policy in shadow mode. Their retries would come too early. */
+  /** Whether a pause would delay a retry. It would not for an unlimited key, or a policy that only observes. */
   #obeysPauses({ policy, key }: KeyRequest, reservation: Reservation): boolean {
     return reservation.limitName !== "unlimited" && !this.#limiter.describe(policy!, key).shadow;
   }
@@ -127,7 +128,7 @@ function waitOptionsOf({ signal, remainingWaitMs }: FetchCall) {
   return signal ? { maxWait, signal } : { maxWait };
 }
 
-/** Creates the response for a call that got no turn in time. */
+/** Creates the response for a call that the limiter did not allow in time. */
 function notSent(
   problem: { status: number; detail: string },
   retryAfterMs: number | null,

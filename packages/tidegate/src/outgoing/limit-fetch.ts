@@ -9,6 +9,8 @@ import { RepeatableRequest } from "./repeatable-request.ts";
 import { nowMs, parseMaxWait, sleep } from "./time.ts";
 import { isWebStream } from "./watch-stream.ts";
 
+const DEFAULT_RETRIES = 2;
+
 /**
  * Creates a `fetch` for somebody else's API. Each call waits for its turn under a policy, and holds its permit until
  * the body has arrived or is cancelled. If the API denies a call, or its headers show that the calls in flight use up
@@ -28,10 +30,10 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
     requirePauses(options.limiter, "policy", options.policy);
   }
 
-  const { maxWait = Number.POSITIVE_INFINITY, retries = 2 } = options;
+  const { maxWait = Number.POSITIVE_INFINITY, retries = DEFAULT_RETRIES } = options;
   const maxWaitMs = maxWait === Number.POSITIVE_INFINITY ? maxWait : parseMaxWait(maxWait);
   const attempts = new FetchAttempts(options);
-  const send = (options.fetch ?? fetch) as typeof fetch;
+  const innerFetch = (options.fetch ?? fetch) as typeof fetch;
 
   return async (...given) => {
     const deadlineMs = nowMs() + maxWaitMs;
@@ -47,7 +49,7 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       key: { policy, key },
       cost,
       signal,
-      send: () => request.sendWith(send),
+      send: () => request.sendWith(innerFetch),
       remainingWaitMs: () => Math.max(deadlineMs - nowMs(), 0),
     };
     const maxRetries = request.canSendAgain ? retries : 0;
@@ -57,7 +59,8 @@ export function limitFetch<Name extends string>(options: LimitFetchOptions<Name>
       if (retryAfterMs === undefined || retry === maxRetries) return response;
 
       // After a redirect, the API may have carried out the first request and denied only the second.
-      if (response.redirected && !request.isReadOnly) return response;
+      const mayHaveRun = response.redirected && !request.isReadOnly;
+      if (mayHaveRun) return response;
 
       // We sleep only for the backoff. The key is blocked for `retryAfterMs`, so the next attempt waits for the rest.
       const backoffMs = randomBackoffMs(retry);

@@ -53,7 +53,7 @@ const FUNCTION_OPTIONS = ["readQuota", "fetch", "onError", "onWarning"] as const
 /** Durations are validated when they are read. */
 export function validateFetchOptions(options: LimitFetchOptions): void {
   validateOptions("limitFetch", options, [...VALUE_OPTIONS, ...FUNCTION_OPTIONS]);
-  const { limiter, policy, key, retries = 0, deniedStatus = 429 } = options;
+  const { limiter, policy, key, retries, deniedStatus } = options;
   validatePort("limiter", limiter ?? null, "schedule");
 
   const isValidKey = typeof key === "function" || (typeof key === "string" && key !== "");
@@ -68,7 +68,11 @@ export function validateFetchOptions(options: LimitFetchOptions): void {
     limiter.describe(policy!, anyKey);
   }
 
-  validateNumber("retries", retries, { min: 0, max: 10, whole: true });
-  validateNumber("deniedStatus", deniedStatus, { min: 400, max: 599, whole: true });
+  if (retries !== undefined) {
+    validateNumber("retries", retries, { min: 0, max: 10, whole: true });
+  }
+  if (deniedStatus !== undefined) {
+    validateNumber("deniedStatus", deniedStatus, { min: 400, max: 599, whole: true });
+  }
   for (const name of FUNCTION_OPTIONS) validateFunction(name, options[name]);
 }

@@ -7,9 +7,10 @@ import { isWebStream } from "./watch-stream.ts";
 export class RepeatableRequest {
   readonly #input: FetchArguments[0];
   #init: FetchArguments[1];
+  /** The URL, method, headers, body and signal that result from both arguments. */
   #merged: ReturnType<typeof mergeFetchArguments>;
   /** A clone, if the body came inside a Request. Sending uses up such a body, so a retry needs that of the clone. */
-  #spare: Request | undefined;
+  #cloneForRetry: Request | undefined;
 
   constructor(given: FetchArguments, { mayRetry }: { readonly mayRetry: boolean }) {
     const [input, init] = copyFetchArguments(...given);
@@ -18,7 +19,7 @@ export class RepeatableRequest {
     this.#merged = mergeFetchArguments(input, init);
 
     const hasBodyInRequest = !init?.body && isWebStream(this.#merged.body);
-    this.#spare = mayRetry && hasBodyInRequest ? (input as Request).clone() : undefined;
+    this.#cloneForRetry = mayRetry && hasBodyInRequest ? (input as Request).clone() : undefined;
   }
 
   get signal(): AbortSignal | undefined {
@@ -32,12 +33,12 @@ export class RepeatableRequest {
 
   /** A stream can be sent only once, unless we have a clone. */
   get canSendAgain(): boolean {
-    return !isStream(this.#merged.body) || this.#spare !== undefined;
+    return !isStream(this.#merged.body) || this.#cloneForRetry !== undefined;
   }
 
   /** Whether sending uses up the body, so that a retry needs `restoreBody`. */
   get hasOneTimeBody(): boolean {
-    return this.#spare !== undefined;
+    return this.#cloneForRetry !== undefined;
   }
 
   /** Returns a copy for the application's functions, such as `key`. It has the body only if that is a string. */
@@ -52,8 +53,8 @@ export class RepeatableRequest {
 
   /** Replaces a body that sending uses up by a copy in memory, which can be sent any number of times. */
   async restoreBody(): Promise<void> {
-    const body = await untilAborted(this.#spare!.blob(), this.signal);
-    this.#spare = undefined;
+    const body = await untilAborted(this.#cloneForRetry!.blob(), this.signal);
+    this.#cloneForRetry = undefined;
     this.#merged = { ...this.#merged, body };
 
     // `init` may itself be a Request. Its fields are then getters, which the spread loses, so they are repeated.

@@ -27,8 +27,9 @@ export function watchStream<Chunk>(
   const { signal, timeoutMs } = watcher;
   const reader = source.getReader();
   let output: ReadableStreamDefaultController<Chunk>;
+  /** Set by `end`, whichever way the stream ends: completely, by an error, an abort, a timeout or a cancellation. */
   let isOver = false;
-  let cancelTimeout = () => {};
+  let cancelReadTimeout = () => {};
 
   function start(controller: typeof output): void {
     output = controller;
@@ -41,12 +42,13 @@ export function watchStream<Chunk>(
 
   /** The stream calls this whenever its buffer has room. */
   async function pull(): Promise<void> {
-    cancelTimeout();
+    cancelReadTimeout();
     const next = await reader.read().catch((error: unknown) => ({ error }));
 
     if ("error" in next) {
       await end({ isComplete: false });
-      // An error would discard the buffer. Until the caller has emptied it, each further pull gets this error again.
+      // Passing the error on would discard the buffer, so wait until the caller has emptied it. Each further pull
+      // reads the same error again.
       const isBufferEmpty = output.desiredSize === READ_AHEAD_BYTES;
       if (isBufferEmpty) output.error(next.error);
       return;
@@ -60,24 +62,24 @@ export function watchStream<Chunk>(
 
     output.enqueue(next.value);
     const isBufferFull = output.desiredSize! <= 0;
-    if (isBufferFull) cancelTimeout = systemTimer.after(timeoutMs, onTimeout);
+    if (isBufferFull) cancelReadTimeout = systemTimer.after(timeoutMs, onTimeout);
   }
 
   function onAbort(): void {
-    fail(signal?.reason);
+    endWithError(signal?.reason);
   }
 
   function onTimeout(): void {
-    fail(new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
+    endWithError(new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
   }
 
-  function fail(reason: unknown): void {
+  function endWithError(reason: unknown): void {
     void end({ isComplete: false, reason }).then(() => output.error(reason));
   }
 
   function end({ isComplete, reason }: { isComplete: boolean; reason?: unknown }): Promise<void> {
     isOver = true;
-    cancelTimeout();
+    cancelReadTimeout();
     signal?.removeEventListener("abort", onAbort);
     reader.cancel(reason).catch(() => undefined);
     return watcher.onEnd(isComplete);

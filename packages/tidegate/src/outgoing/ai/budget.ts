@@ -1,7 +1,7 @@
 // The entry to a model budget, for all adapters. An adapter calls `open` before it sends a call to a language model. It
 // gets either a denial, or a "turn": the permission to send, through which it reports the response.
 
-import { PAUSED, Pauses } from "../pauses/pauses.ts";
+import { PAUSE_MESSAGE, Pauses } from "../pauses/pauses.ts";
 import { requirePauses } from "../pauses/require-pauses.ts";
 import { parseDurationOption, parseMaxWait, sleep } from "../time.ts";
 import { type BudgetContext, BudgetedCall } from "./budgeted-call.ts";
@@ -43,13 +43,14 @@ export class Budget {
     try {
       // The account is the key that stands for our own quota at the provider.
       const account = typeof provider === "function" ? await provider(request.call) : provider;
+      // A fixed account was already checked by the constructor.
       if (account && typeof provider === "function") {
         requirePauses(limiter, "provider", account.policy);
       }
 
-      // The limiter enforces most pauses. Only a pause that could not be stored there must be waited out here.
+      // The provider may have asked for a pause. The limiter enforces it, unless it could not be stored there.
       const pauseMs = account ? pauses.localPauseMs(account) : 0;
-      if (pauseMs > this.#maxWaitMs) return new DeniedCall(429, PAUSED, pauseMs);
+      if (pauseMs > this.#maxWaitMs) return new DeniedCall(429, PAUSE_MESSAGE, pauseMs);
       await sleep(limiter, pauseMs, request.signal);
 
       return await this.#reserve(request, account, this.#maxWaitMs - pauseMs);

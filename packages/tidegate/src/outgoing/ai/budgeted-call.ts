@@ -2,7 +2,8 @@
 // it, and settle the reservation with the actual cost.
 //
 // The limiter's schedule() holds a reservation only while its callback runs, but it is the adapter that makes the call.
-// So our callback hands a Turn to the adapter, waits until the adapter ends it, and then settles.
+// So our callback hands the adapter a Turn, the permission to send. It waits until the adapter ends that turn, and then
+// settles.
 
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
@@ -47,36 +48,37 @@ const RESERVATION_LOST =
 
 export class BudgetedCall {
   readonly #context: BudgetContext;
-  readonly #plan: PlannedCall;
+  readonly #planned: PlannedCall;
   readonly #meter: TokenMeter;
   readonly #pricing: CallPricing;
 
-  constructor(context: BudgetContext, plan: PlannedCall) {
+  constructor(context: BudgetContext, planned: PlannedCall) {
     const { options, reporter } = context;
     this.#context = context;
-    this.#plan = plan;
-    this.#meter = new TokenMeter(plan.request, options);
-    this.#pricing = new CallPricing(plan.request.call, this.#meter.estimate, options, reporter);
+    this.#planned = planned;
+    this.#meter = new TokenMeter(planned.request, options);
+    this.#pricing = new CallPricing(planned.request.call, this.#meter.estimate, options, reporter);
   }
 
   /** Reserves the estimate. Resolves with the permission to send the call, or with a denial. */
   start(): DeniedCall | Promise<Turn | DeniedCall> {
-    const rejection = this.#checkPrice();
+    const rejection = this.#rejectIfUnpriced();
     if (rejection !== undefined) return rejection;
 
-    const opened = withResolvers<Turn | DeniedCall>();
-    const adapter: Adapter = { receive: opened.resolve, untilReleased: () => released };
+    const handedOver = withResolvers<Turn | DeniedCall>();
+    const adapter: Adapter = { receive: handedOver.resolve, untilReleased: () => released };
     const released = this.#reserve(adapter);
 
-    // An allowed call opens before its reservation is released. So if `released` wins, the limiter has denied the call.
-    return Promise.race([opened.promise, released.then(toDeniedCall)]);
+    // An allowed call gets its turn before its reservation is released. So if `released` wins, the call was denied.
+    return Promise.race([handedOver.promise, released.then(toDeniedCall)]);
   }
 
   /**
    * Resolves with a denial, or when the call has been settled.
    *
-   * The real limit may be lower than its description: the key's override was not known yet, or the store is down and
-   * this process has only a share. So a denial is retried as long as the limit in it leads to a smaller reservation.
+   * The real limit may be lower than its description: the key has a limit of its own that was not known yet, or the
+   * store is down and this process has only a share. So a denial is retried as long as the limit in it leads to a
+   * smaller reservation.
    */
   async #reserve(adapter: Adapter): Promise<Decision> {
     let estimate = this.#pricing.estimatedCost;
@@ -98,7 +100,7 @@ export class BudgetedCall {
     whileHeld: (reservation: Reservation) => Promise<unknown>,
   ): Promise<Decision> {
     const { limiter } = this.#context.options;
-    const { keys, maxWaitMs, request } = this.#plan;
+    const { keys, maxWaitMs, request } = this.#planned;
     const requests = keys.map((key, index) => ({ ...key, cost: costs[index]! }));
     const options = request.signal ? { signal: request.signal } : {};
 
@@ -114,10 +116,10 @@ export class BudgetedCall {
     { receive, untilReleased }: Adapter,
   ): Promise<unknown> {
     const { options, pauses, reporter, readTimeoutMs } = this.#context;
-    const { account, request } = this.#plan;
+    const { account, request } = this.#planned;
 
-    // Check again: a client of the service has received the key's override only now, and that may count money.
-    const rejection = this.#checkPrice();
+    // Check again: a remote limiter reveals the key's own limits only with its decision, and they may count money.
+    const rejection = this.#rejectIfUnpriced();
     if (rejection !== undefined) {
       return options.limiter.settle(reservation, 0).finally(() => receive(rejection));
     }
@@ -151,20 +153,20 @@ export class BudgetedCall {
 
     const finalCosts = this.#pricing.finalCosts(this.#meter.measure(ending), reservedCosts);
     return options.limiter.settle(reservation, finalCosts).then(({ settled, pending }) => {
-      const heldUnits = reservation.ttlMs > 0;
-      if (heldUnits && !settled && !pending) reporter.error(new Error(RESERVATION_LOST));
+      const wasHoldingUnits = reservation.ttlMs > 0;
+      if (wasHoldingUnits && !settled && !pending) reporter.error(new Error(RESERVATION_LOST));
     }, reporter.error);
   }
 
   /** Returns an error if the model has no price, and a budget needs one. */
-  #checkPrice(): DeniedCall | undefined {
+  #rejectIfUnpriced(): DeniedCall | undefined {
     if (this.#pricing.hasPrice) return undefined;
     return this.#pricing.handleMissingPrice(this.#describePolicies());
   }
 
   /** Not cached, because the description of a key can change with each decision. */
   #describePolicies(): PolicyDescription[] {
-    return this.#plan.keys.map((key) => describeBudget(this.#context.options.limiter, key));
+    return this.#planned.keys.map((key) => describeBudget(this.#context.options.limiter, key));
   }
 }
 

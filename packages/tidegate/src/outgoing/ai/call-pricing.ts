@@ -47,14 +47,14 @@ export class CallPricing {
   /** For a model without a price: warns, and returns an error if the call would escape an enforced limit of money. */
   handleMissingPrice(policies: readonly PolicyDescription[]): DeniedCall | undefined {
     const message = `The model ${show(this.#call.model)} has no price; choose another, or add it to the prices option.`;
-    const countingMoney = policies.filter(({ limits }) =>
+    const moneyPolicies = policies.filter(({ limits }) =>
       limits.some(({ unit }) => unit === "microdollars"),
     );
-    if (countingMoney.length > 0 || this.#options.prices) {
+    if (moneyPolicies.length > 0 || this.#options.prices) {
       this.#reporter.warn("TIDEGATE_NO_PRICE", message);
     }
 
-    const isEnforced = countingMoney.some(({ shadow }) => !shadow);
+    const isEnforced = moneyPolicies.some(({ shadow }) => !shadow);
     return isEnforced ? new DeniedCall(400, message, null) : undefined;
   }
 
@@ -64,12 +64,14 @@ export class CallPricing {
     const floor = tokens.floor === tokens.likely ? likely : this.#costOf(tokens.floor);
 
     return reservedCosts.map((reserved) =>
-      mapUnits(likely, (amount, unit) => {
-        // An estimate above a limit was lowered for the reservation. The likely cost may still rest on that estimate,
-        // so charge more than was reserved only as far as there is evidence for it.
-        const wasLowered = reserved[unit]! < this.estimatedCost[unit]!;
-        return wasLowered ? Math.max(Math.min(amount, reserved[unit]!), floor[unit]!) : amount;
-      }),
+      mapUnits(likely, (amount, unit) =>
+        finalAmount({
+          estimated: this.estimatedCost[unit]!,
+          reserved: reserved[unit]!,
+          likely: amount,
+          floor: floor[unit]!,
+        }),
+      ),
     );
   }
 
@@ -101,6 +103,19 @@ export class CallPricing {
     if (price !== undefined) validatePrice(model, price);
     return price;
   }
+}
+
+/**
+ * Returns the charge in one unit: usually the likely amount. But an estimate above a limit was lowered for the
+ * reservation, and the likely amount may still rest on that estimate. It then exceeds the reservation only as far as
+ * the response gives evidence, which is the floor.
+ */
+function finalAmount(
+  amounts: Record<"estimated" | "reserved" | "likely" | "floor", number>,
+): number {
+  const { estimated, reserved, likely, floor } = amounts;
+  const wasLowered = reserved < estimated;
+  return wasLowered ? Math.max(Math.min(likely, reserved), floor) : likely;
 }
 
 function lacksAudioPrice(price: Price, usage: TokenUsage): boolean {

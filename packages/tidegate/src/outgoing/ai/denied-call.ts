@@ -46,14 +46,7 @@ export class DeniedCall extends Error {
     this.statusCode = status;
     this.isRetryable = retryAfterMs !== null && waitMs < RETRY_BELOW_MS;
 
-    this.responseHeaders = {
-      "content-type": "application/json",
-      "x-should-retry": String(this.isRetryable),
-    };
-    if (waitMs > 0) {
-      this.responseHeaders["retry-after-ms"] = String(waitMs);
-      this.responseHeaders["retry-after"] = String(Math.ceil(waitMs / 1_000));
-    }
+    this.responseHeaders = buildHeaders({ waitMs, isRetryable: this.isRetryable });
 
     const code = status === 429 ? "rate_limit_exceeded" : null;
     const error = { type: ERROR_TYPE_BY_STATUS[status], message, code, param: null };
@@ -61,10 +54,22 @@ export class DeniedCall extends Error {
   }
 
   /** Returns the error as an HTTP response. Ollama's clients expect only the message in its body. */
-  toResponse(isOllama = false): Response {
+  toResponse({ isOllama }: { readonly isOllama?: boolean }): Response {
     const body = isOllama ? JSON.stringify({ error: this.message }) : this.responseBody;
     return new Response(body, { status: this.statusCode, headers: this.responseHeaders });
   }
+}
+
+function buildHeaders({ waitMs, isRetryable }: { waitMs: number; isRetryable: boolean }) {
+  const headers: Record<string, string> = {
+    "content-type": "application/json",
+    "x-should-retry": String(isRetryable),
+  };
+  if (waitMs > 0) {
+    headers["retry-after-ms"] = String(waitMs);
+    headers["retry-after"] = String(Math.ceil(waitMs / 1_000));
+  }
+  return headers;
 }
 
 /** Converts a denial of the limiter. */

@@ -5,7 +5,7 @@ import { validateFunction } from "../../middleware/core/options/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
 import { isWebStream, withBody } from "../watch-stream.ts";
-import { APIS, type Api, FREE_PATH, OLLAMA_PATH, readOutputSettings } from "./apis/apis.ts";
+import { APIS, type Api, NO_MODEL_PATH, OLLAMA_PATH, readOutputSettings } from "./apis/apis.ts";
 import { EventParser } from "./apis/event-parser.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
@@ -72,9 +72,9 @@ export function limitModelFetch<Name extends string>(
       if (typeof body === "string") return { body, send: passOn };
 
       // Other bodies can be read only once. So move the body into a Request, read a clone, and send the original.
-      const withItsBody = new Request(input, init);
-      const send = () => innerFetch(withItsBody, { ...init, body: null });
-      return { body: withItsBody.clone().text(), send };
+      const original = new Request(input, init);
+      const send = () => innerFetch(original, { ...init, body: null });
+      return { body: original.clone().text(), send };
     };
     return intercept({ request, passOn, openBody });
   };
@@ -120,11 +120,11 @@ function createInterceptor(
       const { body, send } = openBody();
       return sendCounted(budget, api, { request, send, body: parseObject(await body) });
     }
-    if (FREE_PATH.test(path)) return passOn();
+    if (NO_MODEL_PATH.test(path)) return passOn();
 
     const notCounted = `A POST to …/${path.split("/").at(-1)} is not counted against any budget.`;
     if (otherPaths === "reject") {
-      return new DeniedCall(400, notCounted, null).toResponse(OLLAMA_PATH.test(path));
+      return new DeniedCall(400, notCounted, null).toResponse({ isOllama: OLLAMA_PATH.test(path) });
     }
     budget.reporter.warn(
       "TIDEGATE_NOT_COUNTED",
@@ -141,18 +141,19 @@ async function sendCounted(
   { request, body, send }: { request: HttpCall["request"]; body: Json; send: Send },
 ): Promise<Response> {
   if (body === undefined) {
-    return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api.isOllama);
+    return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api);
   }
 
   const model = typeof body.model === "string" ? body.model : "";
   const outputSettings = readOutputSettings(api, body);
+  // A "turn" is the permission to send. Ending it settles the cost.
   const turn = await budget.open({
     call: { model, body, headers: request.headers },
     prompt: body,
     ...outputSettings,
     signal: request.signal ?? undefined,
   });
-  if (turn instanceof DeniedCall) return turn.toResponse(api.isOllama);
+  if (turn instanceof DeniedCall) return turn.toResponse(api);
 
   try {
     const response = withWebBody(await send());
@@ -195,7 +196,7 @@ function meterBody(
   );
   return turn.endWithStream(body, {
     sizeOf: (chunk) => chunk.length,
-    onChunk: (chunk) => parser.push(chunk),
+    onChunk: (chunk) => (chunk === undefined ? parser.end() : parser.push(chunk)),
   });
 }
 

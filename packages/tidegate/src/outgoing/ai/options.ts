@@ -113,6 +113,7 @@ const TOKEN_KINDS = [
   "audioInput",
   "audioOutput",
 ] as const;
+const MAX_DOLLARS_PER_MILLION = 1_000_000;
 
 /**
  * Durations are validated later, when they are read.
@@ -125,7 +126,7 @@ export function validateBudget(
   extraOptions: string[] = [],
 ): void {
   validateOptions(owner, options, [...VALUE_OPTIONS, ...FUNCTION_OPTIONS, ...extraOptions]);
-  const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1 } = options;
+  const { limiter, budgets, provider, prices = {}, defaultOutputTokens } = options;
   validatePort("limiter", limiter ?? null, "schedule");
 
   const allBudgets = [budgets ?? [], provider ?? []].flat();
@@ -140,13 +141,16 @@ export function validateBudget(
     if (FUNCTION_OPTIONS.includes(name)) validateFunction(name, value);
   }
 
-  // A function passes too, and has no entries. Its results are validated at each call.
-  if (Object(prices) !== prices) {
+  // A function has no entries. Its results are validated at each call.
+  const isObjectOrFunction = Object(prices) === prices;
+  if (!isObjectOrFunction) {
     throw optionError("prices", "an object by model, or a function", prices);
   }
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
 
-  positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
+  if (defaultOutputTokens !== undefined) {
+    positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
+  }
   validateWord("unansweredCost", options.unansweredCost ?? "input", ["input", "estimate"]);
 }
 
@@ -168,7 +172,10 @@ export function validatePrice(model: string, price: Price): void {
   for (const kind of TOKEN_KINDS) {
     const isRequired = kind === "input" || kind === "output";
     if (isRequired || price[kind] !== undefined) {
-      validateNumber(["prices", model, kind], price[kind], { min: 0, max: 1_000_000 });
+      validateNumber(["prices", model, kind], price[kind], {
+        min: 0,
+        max: MAX_DOLLARS_PER_MILLION,
+      });
     }
   }
 }

@@ -45,7 +45,7 @@ export interface MeasuredTokens {
  * Factor on a count of text that no usage confirms. With OpenAI's o200k, English takes 0.8 to 1.1 times the default
  * count, code 1.0, and JSON 1.4.
  */
-const MARGIN = 1.5;
+const TEXT_MARGIN = 1.5;
 
 const DEFAULT_OUTPUT_TOKENS = 4_096;
 
@@ -113,6 +113,7 @@ export class TokenMeter {
     const input = usage.input || (output > 0 ? this.estimate.input : 0);
     const floor = { ...usage, input, output };
 
+    // A failure with the status 200 came after the response had begun.
     const isUnanswered = output === 0 && failure !== undefined && failure.statusCode !== 200;
     if (isUnanswered && this.#unansweredCost() === "input") {
       return { likely: { input: this.estimate.input }, floor };
@@ -120,8 +121,9 @@ export class TokenMeter {
     return { likely: this.#raiseToEstimate(floor), floor };
   }
 
+  /** Returns the reported input, or else the estimate with a margin. */
   #inputOfFinishedCall(): number {
-    return this.#tally.usage.input || MARGIN * this.estimate.input;
+    return this.#tally.usage.input || TEXT_MARGIN * this.estimate.input;
   }
 
   /**
@@ -132,10 +134,13 @@ export class TokenMeter {
     const { probable, fromText } = this.#tally.output;
     const obeysMaximum = this.#request.maxOutput !== undefined && probable <= this.estimate.output;
     const ceiling = obeysMaximum ? this.estimate.output : Infinity;
-    return Math.max(probable, Math.min(MARGIN * fromText, ceiling));
+    return Math.max(probable, Math.min(TEXT_MARGIN * fromText, ceiling));
   }
 
-  /** A silent stream has generated nothing, unless it reasons first. Any other response is silent until its end. */
+  /**
+   * Returns the charge for a call that failed before any output. A stream shows its output at once, so by default only
+   * its input counts. Without a stream, or with hidden reasoning, the model may have worked unseen.
+   */
   #unansweredCost(): "input" | "estimate" {
     const showsOutputAtOnce = this.#request.isStream && !this.#mayHideOutput();
     const { unansweredCost = showsOutputAtOnce ? "input" : "estimate" } = this.#options;

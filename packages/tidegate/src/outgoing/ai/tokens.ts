@@ -19,6 +19,10 @@ const NESTED_FIELDS_WITH_MEDIA = ["content", "source", "output", "value"];
 const FIRST_EAST_ASIAN = 0x2e80;
 const SPACE = 0x20;
 
+const TOKENS_PER_CHARACTER = 0.25;
+const TOKENS_PER_EAST_ASIAN = 0.8;
+const WORDS_PER_EAST_ASIAN = 0.25;
+
 /** Estimates the input of a request from its JSON, so that tools and schemas count too. */
 export function estimateInput(prompt: unknown, countTokens: (text: string) => number): number {
   let mediaCount = 0;
@@ -28,6 +32,7 @@ export function estimateInput(prompt: unknown, countTokens: (text: string) => nu
     if (Array.isArray(value)) return value.map(withoutMedia);
     if (typeof value !== "object" || value === null) return value;
 
+    // The request has messages, which have a role. The content of a message has parts, which may be media.
     const isRequest = value === prompt;
     const isRequestOrMessage = isRequest || Boolean(value.role);
     if (!isRequestOrMessage && isMediaPart(value)) {
@@ -64,7 +69,7 @@ export function countByCharacters(text: string): number {
   for (let index = 0; index < text.length; index += 1) {
     if (text.charCodeAt(index) >= FIRST_EAST_ASIAN) eastAsian += 1;
   }
-  return 0.25 * (text.length - eastAsian) + 0.8 * eastAsian;
+  return TOKENS_PER_CHARACTER * (text.length - eastAsian) + TOKENS_PER_EAST_ASIAN * eastAsian;
 }
 
 /**
@@ -85,7 +90,7 @@ export class WordCounter {
       const isInWord = code > SPACE && code < FIRST_EAST_ASIAN;
 
       if (code >= FIRST_EAST_ASIAN) {
-        this.#words += 0.25;
+        this.#words += WORDS_PER_EAST_ASIAN;
       } else if (isInWord && !this.#isInWord) {
         this.#words += 1;
       }

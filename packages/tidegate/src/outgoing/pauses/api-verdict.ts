@@ -4,7 +4,7 @@ import { optionError } from "../../options/options.ts";
 import type { LimitFetchOptions } from "../options.ts";
 import { nowMs } from "../time.ts";
 import { isFromCache, type ResponseHead, readQuotas, readWaitMs } from "./quota-headers.ts";
-import { ROUNDING_MS } from "./refill-pattern.ts";
+import { RESET_TOLERANCE_MS } from "./refill-pattern.ts";
 import type { StatedQuota } from "./stated-quota.ts";
 
 export interface ApiVerdict {
@@ -31,7 +31,7 @@ export function readVerdict(
   const isServed = status < 400;
   const quotas = findQuotas(response, options, report);
 
-  // Two more statuses may ask for a wait. A 503 is never a denial by itself, because the call may have run.
+  // A 403 or a 503 may ask for a wait too. But a 503 is no denial by itself, because the call may have run.
   const hasDenialStatus = status === 429 || status === options.deniedStatus;
   const mayAskForWait = hasDenialStatus || status === 403 || status === 503;
   const waitMs = mayAskForWait ? findRequestedWaitMs(response) : 0;
@@ -46,10 +46,11 @@ export function readVerdict(
 function findRequestedWaitMs({ status, headers }: ResponseHead): number {
   const waitMs = readWaitMs(headers, nowMs());
 
-  // Flask-Limiter repeats its reset as Retry-After in every response, even if the quota has room.
+  // Flask-Limiter repeats its reset as Retry-After in every response, even if the quota has room. We then obey it
+  // only in a 429.
   const onlyRepeatsReset = readQuotas(headers, nowMs()).some(
     ({ remaining, resetAfterMs }) =>
-      remaining > 0 && Math.abs(resetAfterMs - waitMs) <= ROUNDING_MS,
+      remaining > 0 && Math.abs(resetAfterMs - waitMs) <= RESET_TOLERANCE_MS,
   );
   return onlyRepeatsReset && status !== 429 ? 0 : waitMs;
 }

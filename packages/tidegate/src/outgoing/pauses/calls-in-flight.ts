@@ -33,8 +33,7 @@ export async function countCallsInFlight(
     const concurrency = callLimits.find(isPermits);
     if (concurrency === undefined) return localCalls;
 
-    // Ask the store only if its answer matters. It does not if our own calls already use up a quota, or if the quota
-    // has room for all permits.
+    // Ask the store only if a quota has room for the calls of this process, but not for those of all permits.
     const dependsOnOthers = quotas.some(
       ({ remaining }) => remaining > localCalls && remaining < concurrency.limit,
     );
@@ -71,6 +70,8 @@ function estimateHeldPermits(
 function maxCallsByPace(limits: readonly LimitDescription[], sentAt: number): number {
   // The time since the call was sent, and about as much again until the next response arrives.
   const unseenMs = 2 * (nowMs() - sentAt);
-  const paces = limits.filter(({ algorithm }) => algorithm === "leaky-bucket");
-  return Math.min(...paces.map(({ limit, windowMs }) => Math.round((unseenMs * limit) / windowMs)));
+  const leakyBuckets = limits.filter(({ algorithm }) => algorithm === "leaky-bucket");
+  return Math.min(
+    ...leakyBuckets.map(({ limit, windowMs }) => Math.round((unseenMs * limit) / windowMs)),
+  );
 }

@@ -15,24 +15,27 @@ const QUOTED_STRING = /"[^"]*"/g;
 /** Captures a quoted name or a bare one, and the parameters up to the next comma. */
 const LIST_ITEM = /(?:"([^"]*)"|([^\s,;"]+))([^,]*)/g;
 
-/** Reads RateLimit in the syntax of every draft. The caller must drop quotas with NaN, as from parseQuota(). */
+/** Reads RateLimit in the syntax of every draft. Syntax that does not match yields NaN, which the caller must drop. */
 export function readRateLimitField(field: string, serverNowMs: number): StatedQuota[] {
   // The names are not needed here, and may contain commas and semicolons.
   const withoutNames = field.replace(ESCAPED_CHARACTER, "").replace(QUOTED_STRING, "");
-  return [...readDraft7(withoutNames, serverNowMs), ...readItems(withoutNames, serverNowMs)];
+  return [
+    ...readDraft7(withoutNames, serverNowMs),
+    ...readDraft8OrLater(withoutNames, serverNowMs),
+  ];
 }
 
 /** Reads quotas that are used up. Tomcat states no reset for them, so we take the window from RateLimit-Policy. */
 export function readExhaustedQuotas(headers: Headers): StatedQuota[] {
   const exhaustedNames = splitList(headers.get("ratelimit"))
-    .filter(({ parameters }) => readItem(parameters).remaining === "0")
+    .filter(({ parameters }) => readParameters(parameters).remaining === "0")
     .map(({ name }) => name);
 
   return splitList(headers.get("ratelimit-policy"))
     .filter(({ name }) => exhaustedNames.includes(name))
-    .map(({ parameters }) => 1_000 * Number(valuesOf(parameters, "w")[0]))
-    .filter((windowMs) => windowMs > 0)
-    .map((windowMs) => ({ remaining: 0, resetAfterMs: windowMs }));
+    .map(({ parameters }) => Number(valuesOf(parameters, "w")[0]))
+    .filter((windowSeconds) => windowSeconds > 0)
+    .map((windowSeconds) => ({ remaining: 0, resetAfterMs: windowSeconds * 1_000 }));
 }
 
 /** Converts the strings of a header to numbers. A missing or invalid one becomes NaN. */
@@ -57,16 +60,19 @@ function readDraft7(field: string, serverNowMs: number): StatedQuota[] {
   });
 }
 
-/** Reads the list of draft 8 and later. */
-function readItems(field: string, serverNowMs: number): StatedQuota[] {
+function readDraft8OrLater(field: string, serverNowMs: number): StatedQuota[] {
   return field.split(",").map((item, index) => {
-    const quota = parseQuota(readItem(item), serverNowMs);
-    // By these drafts, a remainder of 0 means that no call passes before the reset.
+    const quota = parseQuota(readParameters(item), serverNowMs);
+    // The id lets us follow how a quota refills. One with nothing left gets none: by these drafts, no call passes
+    // before its reset.
     return { ...quota, id: quota.remaining > 0 ? `${index}` : undefined };
   });
 }
 
-function readItem(item: string): { remaining: string | undefined; reset: string | undefined } {
+function readParameters(item: string): {
+  remaining: string | undefined;
+  reset: string | undefined;
+} {
   const parameter = (name: string) => valuesOf(item, name)[0];
   const isDraft12 = parameter("r") === undefined;
   return isDraft12

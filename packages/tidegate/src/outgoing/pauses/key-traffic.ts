@@ -14,6 +14,7 @@ export interface Flight {
   readonly earlierDenials: number;
 }
 
+/** The refill is followed for at most this many quotas of one key. */
 const MAX_QUOTAS = 16;
 
 /** The backoff starts anew if no call follows its pause within this time. */
@@ -22,9 +23,10 @@ const DENIALS_TTL_MS = 60_000;
 export class KeyTraffic {
   readonly #unanswered = new Set<Flight>();
   readonly #refillByQuotaId = new Map<string | undefined, RefillPattern>();
-  /** When the newest call was sent that the API has served successfully. */
-  #lastServedAt = 0;
+  /** The latest `sentAt` among the calls that the API has served successfully. */
+  #newestServedSentAt = 0;
   #denialsInARow = 0;
+  /** Calls that are sent from this time on count no earlier denials. */
   #denialsExpireAt = 0;
   #pausedUntil = 0;
 
@@ -40,7 +42,7 @@ export class KeyTraffic {
   begin(): Flight {
     const sentAt = nowMs();
     // The wall clock may have been set back. The new call must still count as newer than all served ones.
-    this.#lastServedAt = Math.min(this.#lastServedAt, sentAt - 1);
+    this.#newestServedSentAt = Math.min(this.#newestServedSentAt, sentAt - 1);
 
     const earlierDenials = sentAt < this.#denialsExpireAt ? this.#denialsInARow : 0;
     const flight = { sentAt, earlierDenials };
@@ -57,9 +59,9 @@ export class KeyTraffic {
     // Responses can overtake each other. If the API has already served a call that was sent after a quota's reset, this
     // response describes a window that is over.
     const current = verdict.quotas.filter(
-      ({ resetAfterMs }) => sentAt + resetAfterMs > this.#lastServedAt,
+      ({ resetAfterMs }) => sentAt + resetAfterMs > this.#newestServedSentAt,
     );
-    if (verdict.isServed) this.#lastServedAt = Math.max(this.#lastServedAt, sentAt);
+    if (verdict.isServed) this.#newestServedSentAt = Math.max(this.#newestServedSentAt, sentAt);
 
     if (verdict.isDenied) {
       this.#denialsInARow = earlierDenials + 1;

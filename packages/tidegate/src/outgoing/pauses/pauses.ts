@@ -30,10 +30,10 @@ export interface SentCall {
   /**
    * Reads the response, and pauses the key if necessary. Never rejects. Call it before the call's concurrency permit is
    * released, because that wakes the next call.
-   * @param backoffMs the pause after a denial that states no time. It doubles while the API denies all calls.
+   * @param firstBackoffMs the pause after a denial that states no time. It doubles while the API denies all calls.
    * @returns the milliseconds until a retry can succeed, if the API denied the call and that is within `maxPause`.
    */
-  pauseIfAsked(response: ResponseHead, backoffMs?: number): Promise<number | undefined>;
+  pauseIfAsked(response: ResponseHead, firstBackoffMs?: number): Promise<number | undefined>;
   /** Ends a call that got no response. After `pauseIfAsked`, it has no effect. */
   end(): void;
 }
@@ -44,9 +44,9 @@ interface TrackedCall {
   readonly flight: Flight;
 }
 
-export const PAUSED = "The API has asked for a pause.";
+export const PAUSE_MESSAGE = "The API has asked for a pause.";
 
-const MAX_KEYS = 10_000;
+const MAX_TRACKED_KEYS = 10_000;
 const MAX_BACKOFF_DOUBLINGS = 5;
 
 /** Kept for each limiter, since an application may create a client of its SDK, with a new `fetch`, for each job. */
@@ -73,12 +73,13 @@ export class Pauses {
   begin(key: KeyRequest): SentCall {
     const name = nameOf(key);
     const traffic = this.#trafficByKey.get(name) ?? new KeyTraffic();
-    setNewest(this.#trafficByKey, name, traffic, MAX_KEYS);
+    setNewest(this.#trafficByKey, name, traffic, MAX_TRACKED_KEYS);
 
     const flight = traffic.begin();
     const call = { key, traffic, flight };
     return {
-      pauseIfAsked: (response, backoffMs = 0) => this.#pauseIfAsked(call, response, backoffMs),
+      pauseIfAsked: (response, firstBackoffMs = 0) =>
+        this.#pauseIfAsked(call, response, firstBackoffMs),
       end: () => traffic.end(flight),
     };
   }
@@ -86,7 +87,7 @@ export class Pauses {
   async #pauseIfAsked(
     call: TrackedCall,
     response: ResponseHead,
-    backoffMs: number,
+    firstBackoffMs: number,
   ): Promise<number | undefined> {
     const { traffic, flight } = call;
     traffic.end(flight);
@@ -98,8 +99,8 @@ export class Pauses {
     // precedence over a reset, as the IETF draft says.
     const askedMs =
       verdict.waitMs ||
-      (await this.#timeUntilRoom(call, quotas, verdict)) ||
-      this.#backOff(flight, verdict, backoffMs);
+      (await this.#msUntilRoom(call, quotas, verdict)) ||
+      this.#backoffMs(flight, verdict, firstBackoffMs);
 
     traffic.rememberDenialsAfterPause(Math.min(askedMs, this.#maxPauseMs));
     if (askedMs > 0) await this.#pause(call, Math.ceil(askedMs));
@@ -110,14 +111,14 @@ export class Pauses {
   }
 
   /** Returns the pause after a denial that states no time: with a first pause of 1 s, that is 1, 2, 4 … 32 s. */
-  #backOff({ earlierDenials }: Flight, { isDenied }: ApiVerdict, firstPauseMs: number): number {
+  #backoffMs({ earlierDenials }: Flight, { isDenied }: ApiVerdict, firstBackoffMs: number): number {
     if (!isDenied) return 0;
     const doublings = Math.min(earlierDenials, MAX_BACKOFF_DOUBLINGS);
-    return Math.min(firstPauseMs * 2 ** doublings, this.#maxPauseMs);
+    return Math.min(firstBackoffMs * 2 ** doublings, this.#maxPauseMs);
   }
 
   /** Returns the milliseconds until all quotas have room for the calls in flight and one more. */
-  async #timeUntilRoom(
+  async #msUntilRoom(
     { key, traffic, flight }: TrackedCall,
     quotas: readonly StatedQuota[],
     { isDenied }: ApiVerdict,
@@ -134,7 +135,7 @@ export class Pauses {
       if (missingUnits <= 0) return 0;
       if (isDenied) return resetAfterMs;
 
-      // A reset that was rounded down can be in the past.
+      // Nothing is left, yet the reset is now. It was probably rounded down, so pause briefly.
       if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
 
       // The estimate may end a little after the reset. That margin alone must not exceed maxPause, and cause a warning.
@@ -144,7 +145,7 @@ export class Pauses {
     return Math.max(0, ...waits);
   }
 
-  /** A block only ever grows, so no response can undo the pause of another. */
+  /** Blocks the key, for at most `maxPause`. A block only ever grows, so no response can undo the pause of another. */
   async #pause({ key, traffic }: TrackedCall, askedMs: number): Promise<void> {
     const { limiter, onWarning = emitWarning } = this.#options;
 
@@ -161,7 +162,7 @@ export class Pauses {
     } catch (cause) {
       traffic.pauseLocally(pauseMs);
       this.#report(
-        new Error(`${PAUSED} Only this process pauses, because block() failed.`, { cause }),
+        new Error(`${PAUSE_MESSAGE} Only this process pauses, because block() failed.`, { cause }),
       );
     }
   }

@@ -7,17 +7,19 @@ import type { ApiQuota, StatedQuota } from "./stated-quota.ts";
 
 export type ResponseHead = Pick<Response, "status" | "headers">;
 
+const SECOND_MS = 1_000;
+
 /** Matches "x-ratelimit-userremaining", "x-ratelimit-remaining-tokens" and "anthropic-ratelimit-requests-remaining". */
-const REMAINING = /^(x-|anthropic-)?rate-?limit-.*remaining(-|$)/;
+const REMAINING_HEADER = /^(x-|anthropic-)?rate-?limit-.*remaining(-|$)/;
 
 /** Matches "retry-after", also with the name of a throttler that Nest appends, but not "retry-after-ms". */
-const RETRY_AFTER = /^retry-after($|-(?!ms$))/;
+const RETRY_AFTER_HEADER = /^retry-after($|-(?!ms$))/;
 
 /** The headers of a wait in milliseconds. They are more exact than a Retry-After in the same response. */
-const WAITS_IN_MS = ["retry-after-ms", "x-ms-retry-after-ms"];
+const WAIT_MS_HEADERS = ["retry-after-ms", "x-ms-retry-after-ms"];
 
 /** Matches "cache-status" (RFC 9211), "cf-cache-status", "x-cache-status", "x-cache" and "x-vercel-cache". */
-const CACHE_STATUS = /(^|-)cache(-status)?$/;
+const CACHE_STATUS_HEADER = /(^|-)cache(-status)?$/;
 /** Matches "HIT", "TCP_HIT" and "edge; hit", but not "edge; fwd=stale", which is a miss. */
 const CACHE_HIT = /(^|[\s,;_])(hit|stale|updating|revalidated)($|[\s,;])/i;
 
@@ -32,11 +34,11 @@ export function readQuotas(headers: Headers, nowMs: number, status = 200): State
       ({ remaining, resetAfterMs }) =>
         remaining === quota.remaining && resetAfterMs <= quota.resetAfterMs,
     );
-  const others = namesOf(headers, REMAINING)
+  const older = headerNamesMatching(headers, REMAINING_HEADER)
     .flatMap((name) => readSeparateHeaders({ headers, status }, name, serverNowMs))
     .filter((quota) => isValid(quota) && !repeatsStandard(quota));
 
-  const quotas = withoutDuplicates([...standard, ...others]);
+  const quotas = withoutDuplicates([...standard, ...older]);
   if (quotas.some(({ remaining }) => remaining === 0)) return quotas;
 
   // A quota that is used up may have been dropped above, because it states no reset.
@@ -45,12 +47,14 @@ export function readQuotas(headers: Headers, nowMs: number, status = 200): State
 
 /** Returns the wait that the response asks for, or 0. If the header is repeated, the longest wait applies. */
 export function readWaitMs(headers: Headers, nowMs: number): number {
-  const exactWaits = WAITS_IN_MS.flatMap((name) => splitHeader(headers.get(name))).map(readDecimal);
+  const exactWaits = WAIT_MS_HEADERS.flatMap((name) => splitHeader(headers.get(name))).map(
+    readDecimal,
+  );
   const exactMs = roundWait(longest(exactWaits));
   if (exactMs > 0) return exactMs;
 
   const serverNowMs = estimateServerTime(headers, nowMs);
-  const retryAfters = namesOf(headers, RETRY_AFTER).flatMap((name) =>
+  const retryAfters = headerNamesMatching(headers, RETRY_AFTER_HEADER).flatMap((name) =>
     splitHeader(headers.get(name)),
   );
   return longest(retryAfters.map((text) => readHeaderTime(text, serverNowMs)));
@@ -59,7 +63,9 @@ export function readWaitMs(headers: Headers, nowMs: number): number {
 export function isFromCache(headers: Headers): boolean {
   // `Age: 0` is no sign of a cache, because Varnish also sends it with a miss.
   if (Number(headers.get("age")) > 0) return true;
-  return namesOf(headers, CACHE_STATUS).some((name) => CACHE_HIT.test(headers.get(name)!));
+  return headerNamesMatching(headers, CACHE_STATUS_HEADER).some((name) =>
+    CACHE_HIT.test(headers.get(name)!),
+  );
 }
 
 /** Reads a header such as X-RateLimit-Remaining with its siblings -Reset and -Limit. Each may list several quotas. */
@@ -92,7 +98,7 @@ function withoutDuplicates(quotas: readonly StatedQuota[]): StatedQuota[] {
   );
   return sorted.filter(({ remaining, resetAfterMs }, index) => {
     const previous = sorted[index - 1];
-    return previous?.remaining !== remaining || resetAfterMs - previous.resetAfterMs >= 1_000;
+    return previous?.remaining !== remaining || resetAfterMs - previous.resetAfterMs >= SECOND_MS;
   });
 }
 
@@ -103,8 +109,9 @@ function estimateServerTime(headers: Headers, nowMs: number): number {
 
   // Date is rounded down to a second, and the response may take another second to arrive. If our clock is within that
   // range, it is the more exact one.
-  const doClocksAgree = nowMs >= dateMs && nowMs < dateMs + 2_000;
-  return doClocksAgree ? Math.min(nowMs, dateMs + 1_000) : dateMs;
+  const latestSentMs = dateMs + SECOND_MS;
+  const doClocksAgree = nowMs >= dateMs && nowMs < latestSentMs + SECOND_MS;
+  return doClocksAgree ? Math.min(nowMs, latestSentMs) : dateMs;
 }
 
 /** A number that could not be parsed is NaN, and fails this test. */
@@ -117,6 +124,6 @@ function longest(waits: readonly number[]): number {
   return waits.reduce((max, wait) => (wait > max ? wait : max), 0);
 }
 
-function namesOf(headers: Headers, pattern: RegExp): string[] {
+function headerNamesMatching(headers: Headers, pattern: RegExp): string[] {
   return [...headers.keys()].filter((name) => pattern.test(name));
 }

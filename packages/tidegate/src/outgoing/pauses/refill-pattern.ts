@@ -10,15 +10,15 @@
 import type { StatedQuota } from "./stated-quota.ts";
 
 /** Two responses may state the same reset this far apart, because the reset and Date are in whole seconds. */
-export const ROUNDING_MS = 2_000;
+export const RESET_TOLERANCE_MS = 2_000;
 export const SHORTEST_PAUSE_MS = 1_000;
 
-/** After this many resets without an early unit, a quota that seemed gradual is waited for in full again. */
+/** If no unit returns ahead of this many resets in a row, we wait for the reset even of a quota that seems gradual. */
 const MAX_RESETS_WITHOUT_EARLY_UNIT = 2;
 
 type Pattern = "unknown" | "at-reset" | "gradual";
 
-/** How a response differs from the previous one. "The reset" is the one that we were watching until then. */
+/** How a response differs from the previous one. "The reset" is the one that earlier responses have stated. */
 interface Change {
   /** Whether the response states a later reset. */
   readonly hasResetMoved: boolean;
@@ -38,7 +38,10 @@ interface Change {
 /** The observations of one quota. All times are wall-clock milliseconds. */
 export class RefillPattern {
   #pattern: Pattern = "unknown";
-  /** If an API's reset means the time of its next unit, its quota looks gradual, but no unit ever returns early. */
+  /**
+   * An "early unit" is one that returns before the stated reset. Some APIs state the time of their next unit as the
+   * reset. Their quota looks gradual, but never has an early unit.
+   */
   #resetsWithoutEarlyUnit = 0;
 
   // The size of the quota: the largest limit and the longest time to a reset so far.
@@ -46,8 +49,8 @@ export class RefillPattern {
   #windowMs = 0;
 
   // The state that the next response is compared with.
-  #resetAt: number | undefined;
-  #remaining = 0;
+  #watchedResetAt: number | undefined;
+  #previousRemaining = 0;
 
   /** Records the quota in the response to a call that was not denied. */
   record(quota: StatedQuota, sentAt: number, now: number): void {
@@ -59,10 +62,15 @@ export class RefillPattern {
     const change = this.#compare(quota, sentAt, now);
     const previous = this.#pattern;
     this.#pattern = nextPattern(previous, change);
-    this.#resetsWithoutEarlyUnit = countResets(this.#resetsWithoutEarlyUnit, previous, change);
+    this.#resetsWithoutEarlyUnit = nextResetsWithoutEarlyUnit(
+      this.#resetsWithoutEarlyUnit,
+      previous,
+      change,
+    );
 
-    this.#remaining = remaining;
-    if (this.#resetAt === undefined || change.hasResetMoved) this.#resetAt = now + resetAfterMs;
+    this.#previousRemaining = remaining;
+    if (this.#watchedResetAt === undefined || change.hasResetMoved)
+      this.#watchedResetAt = now + resetAfterMs;
   }
 
   /** Returns the milliseconds until the missing units are back. */
@@ -82,17 +90,17 @@ export class RefillPattern {
   }
 
   #compare({ remaining, resetAfterMs }: StatedQuota, sentAt: number, now: number): Change {
-    const resetAt = this.#resetAt ?? now + resetAfterMs;
+    const resetAt = this.#watchedResetAt ?? now + resetAfterMs;
     const halfWindowMs = this.#windowMs / 2;
     const halfLimit = this.#limit / 2;
 
     return {
-      hasResetMoved: sentAt + resetAfterMs >= resetAt + ROUNDING_MS,
-      isBeforeReset: now < resetAt - ROUNDING_MS,
+      hasResetMoved: sentAt + resetAfterMs >= resetAt + RESET_TOLERANCE_MS,
+      isBeforeReset: now < resetAt - RESET_TOLERANCE_MS,
       isSoonAfterReset: now < resetAt + halfWindowMs,
       isEarlyInWindow: resetAfterMs > halfWindowMs,
-      hasUnitReturned: remaining >= this.#remaining,
-      wasMostlyUsed: this.#remaining < halfLimit,
+      hasUnitReturned: remaining >= this.#previousRemaining,
+      wasMostlyUsed: this.#previousRemaining < halfLimit,
       isMostlyUsed: remaining + 1 <= halfLimit,
     };
   }
@@ -114,7 +122,7 @@ function nextPattern(previous: Pattern, change: Change): Pattern {
 }
 
 /** Returns the new number of resets in a row that a gradual quota has reached without an early unit. */
-function countResets(count: number, previous: Pattern, change: Change): number {
+function nextResetsWithoutEarlyUnit(count: number, previous: Pattern, change: Change): number {
   const hasRefilledEarly = change.isBeforeReset && (change.hasUnitReturned || change.hasResetMoved);
   if (hasRefilledEarly) return 0;
 

@@ -22,6 +22,8 @@ export interface Api {
   readonly createReader: (body: Json) => EventReader;
   /** Whether it is Ollama's own API. That streams by default, and has its own form of an error. */
   readonly isOllama?: boolean;
+  /** Whether it returns vectors, and so has neither output tokens nor a stream by default. */
+  readonly isEmbedding?: boolean;
 }
 
 export const APIS: readonly Api[] = [
@@ -54,13 +56,19 @@ export const APIS: readonly Api[] = [
     maxOutput: () => 0,
     createReader: () => readEmbedding,
     isOllama: true,
+    isEmbedding: true,
   },
   // OpenAI's embeddings. The first match wins, so they must come after Ollama's.
-  { path: /\/embeddings$/, maxOutput: () => 0, createReader: () => readEmbedding },
+  {
+    path: /\/embeddings$/,
+    maxOutput: () => 0,
+    createReader: () => readEmbedding,
+    isEmbedding: true,
+  },
 ];
 
 /** POSTs that run no model: counts of tokens, and Ollama's description of a model. */
-export const FREE_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
+export const NO_MODEL_PATH = /\/(?:count_tokens|input_tokens|api\/show)$/;
 
 /** Any path of Ollama's own API, even one that is not counted. */
 export const OLLAMA_PATH = /\/api\/\w+$/;
@@ -72,8 +80,7 @@ export function readOutputSettings(
   const maxOutput = api.maxOutput(body);
   const answersPerPrompt = Math.max(largestCount(body, ["n", "best_of"]) ?? 1, 1);
 
-  const isEmbedding = maxOutput === 0;
-  const streamsByDefault = api.isOllama && !isEmbedding;
+  const streamsByDefault = api.isOllama && !api.isEmbedding;
   const isStream = (body.stream ?? streamsByDefault) === true;
 
   return { maxOutput, answers: answersPerPrompt * countPrompts(body), isStream };

@@ -15,13 +15,13 @@ interface UsageSoFar {
 
 export class ChatUsage {
   /** The number of prompts in the request. Only the old Completions API takes more than one. */
-  readonly #prompts: number;
+  readonly #promptCount: number;
   #answersBegun = 0;
   #hasAnswerEnded = false;
   readonly #answerUsages: Tokens[] = [];
 
   constructor({ prompts }: { readonly prompts: number }) {
-    this.#prompts = prompts;
+    this.#promptCount = prompts;
   }
 
   /** Reads the next event of a stream, or the whole body. */
@@ -35,7 +35,7 @@ export class ChatUsage {
     if (newUsages.length === 0) return this.#readCallUsage(event, choices);
 
     this.#answerUsages.push(...newUsages);
-    return this.#addAnswerUsages();
+    return this.#sumAnswerUsages();
   }
 
   #readCallUsage(event: Json, choices: Json[]): UsageSoFar {
@@ -44,7 +44,7 @@ export class ChatUsage {
     return { usage: openAiTokens(event.usage ?? event.x_groq?.usage), isFinal };
   }
 
-  #addAnswerUsages(): UsageSoFar {
+  #sumAnswerUsages(): UsageSoFar {
     const usages = this.#answerUsages;
     const isFinal = usages.length >= this.#answersBegun;
     const sum = (kind: keyof Tokens) =>
@@ -52,8 +52,8 @@ export class ChatUsage {
 
     // Each answer reports the input of its prompt, which is billed only once: if 3 answers to 1 prompt report 50 tokens
     // each, a third of the 150 counts. With several prompts, the input stays unknown until all answers have reported.
-    const isInputKnown = isFinal || this.#prompts === 1;
-    const billedShare = isInputKnown ? this.#prompts / usages.length : 0;
+    const isInputKnown = isFinal || this.#promptCount === 1;
+    const billedShare = isInputKnown ? this.#promptCount / usages.length : 0;
 
     const input = sum("input") * billedShare;
     const cacheRead = sum("cacheRead") * billedShare;
@@ -61,14 +61,17 @@ export class ChatUsage {
   }
 }
 
-/** llama.cpp always sends `timings`, which describe one answer. Returns undefined for any other server. */
+/**
+ * llama.cpp always sends `timings`, which describe one answer. Returns that usage at the end of the answer, an empty
+ * list before it, and undefined for any other server.
+ */
 function llamaCppUsages({ usage, timings }: Json, choices: Json[]): Tokens[] | undefined {
   const output = countOf(timings?.predicted_n);
   if (output === undefined) return undefined;
 
-  const endsAnswer = choices.length === 0 || choices.some((choice) => choice.finish_reason);
+  const isLastOfAnswer = choices.length === 0 || choices.some((choice) => choice.finish_reason);
   const contradictsUsage = usage && usage.completion_tokens !== output;
-  if (!endsAnswer || contradictsUsage) return [];
+  if (!isLastOfAnswer || contradictsUsage) return [];
 
   const cacheRead = countOf(timings.cache_n) ?? 0;
   return [{ input: cacheRead + (countOf(timings.prompt_n) ?? 0), cacheRead, output }];

@@ -3,7 +3,7 @@
 
 import { type Json, parseObject } from "../json.ts";
 
-/** The longest event that is parsed. The usage in a longer one counts as missing. */
+/** The longest event that is parsed, in characters. The usage in a longer one counts as missing. */
 const MAX_EVENT_LENGTH = 2 ** 24;
 
 /** The last line of OpenAI's streams. */
@@ -27,13 +27,7 @@ export class EventParser {
     this.#listener = listener;
   }
 
-  /** Takes the next chunk of the body, or undefined after the last. */
-  push(chunk: Uint8Array | undefined): void {
-    if (chunk === undefined) {
-      this.#finishEvent();
-      return;
-    }
-
+  push(chunk: Uint8Array): void {
     const text = this.#decoder.decode(chunk, { stream: true });
     const pieces = this.#isStream ? text.split(/[\r\n]/) : [text];
     for (const [index, piece] of pieces.entries()) {
@@ -41,6 +35,11 @@ export class EventParser {
       if (index > 0) this.#finishEvent();
       this.#append(piece);
     }
+  }
+
+  /** Call it after the last chunk. */
+  end(): void {
+    this.#finishEvent();
   }
 
   #append(piece: string): void {

@@ -36,30 +36,51 @@ export function openAiTokens(usage: Json): Tokens {
     ...usage.completion_tokens_details,
   };
 
-  // Some gateways in front of Anthropic leave the cache out of the prompt's count. With a prompt of 100 and a
-  // completion of 10, that shows in more than 100 cached tokens, or in 80 cached tokens and a total of 190.
   const cacheRead = largestCount(inputDetails, CACHE_READ_FIELDS) ?? 0;
   const cacheWrite = largestCount(inputDetails, CACHE_WRITE_FIELDS) ?? 0;
-  const cached = cacheRead + cacheWrite;
-  const promptExcludesCache = cached > prompt || cached === unexplained;
-  const input = promptExcludesCache ? prompt + cached : prompt;
+  const input = includeCache({ prompt, cached: cacheRead + cacheWrite, unexplained });
 
-  // xAI and Gemini leave the reasoning out of the completion's count. With the same numbers, 30 reasoning tokens cannot
-  // be part of the completion, so the output is 40. A total of 115 shows that it is at least 15.
   const reasoning = countOf(outputDetails.reasoning_tokens) ?? 0;
-  const stated = completion ?? 0;
-  const withReasoning = reasoning > stated ? stated + reasoning : stated;
+  const output = includeReasoning({
+    completion: completion ?? 0,
+    reasoning,
+    restOfTotal: total - input,
+  });
   const isOutputKnown = completion !== undefined || unexplained > 0;
 
   return {
     input,
-    output: isOutputKnown ? Math.max(withReasoning, total - input) : undefined,
+    output: isOutputKnown ? output : undefined,
     cacheRead,
     cacheWrite,
     cacheWriteLong: countOf(inputDetails.cache_write_tokens_details?.ttl_12h_tokens),
     audioInput: countOf(inputDetails.audio_tokens),
     audioOutput: countOf(outputDetails.audio_tokens),
   };
+}
+
+/**
+ * Some gateways in front of Anthropic leave the cache out of the prompt's count. With a prompt of 100 and a completion
+ * of 10, that shows in more than 100 cached tokens, or in 80 cached tokens and a total of 190.
+ */
+function includeCache(counts: { prompt: number; cached: number; unexplained: number }): number {
+  const { prompt, cached, unexplained } = counts;
+  const isLeftOut = cached > prompt || cached === unexplained;
+  return isLeftOut ? prompt + cached : prompt;
+}
+
+/**
+ * xAI and Gemini leave the reasoning out of the completion's count. 30 reasoning tokens cannot be part of a completion
+ * of 10, so the output is 40. And with an input of 100, a total of 115 shows that the output is at least 15.
+ */
+function includeReasoning(counts: {
+  completion: number;
+  reasoning: number;
+  restOfTotal: number;
+}): number {
+  const { completion, reasoning, restOfTotal } = counts;
+  const isLeftOut = reasoning > completion;
+  return Math.max(isLeftOut ? completion + reasoning : completion, restOfTotal);
 }
 
 /** The steps of a call that Anthropic bills, but leaves out of its totals. */
