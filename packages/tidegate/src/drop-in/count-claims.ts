@@ -12,7 +12,7 @@ import type { DropInSettings } from "./options.ts";
 interface Claim {
   readonly owner: CountClaims;
   /** Whether it has replaced a conflicting claim. That conflict was reported, so further ones need no warning. */
-  readonly isReported: boolean;
+  readonly hasWarned: boolean;
 }
 
 /** The latest claim to each name. A claim to a whole store is filed under the bare name of its library. */
@@ -37,12 +37,14 @@ export class CountClaims {
   }
 
   /**
-   * For counts that have no name at all. They need a store in memory that this library does not use yet, because on a
-   * shared store, we could not see a conflict with another process.
+   * Throws unless counts without a prefix are safe here. That takes a store in memory that this library does not use
+   * yet, because on a shared store such as Redis, we could not see a conflict with another process.
    * @param givenPrefix the option as the application wrote it, for the error.
    */
   requireUnusedStore(givenPrefix: string | undefined): void {
-    if (unwrapStore(this.#settings.store).isShared || this.#registry.has(this.#library)) {
+    const mayBeInUse =
+      unwrapStore(this.#settings.store).isShared || this.#registry.has(this.#library);
+    if (mayBeInUse) {
       const remedy = `without one, all limiters of ${this.#library} on this store would share their counts`;
       throw optionError("prefix", 'a name such as "login"', givenPrefix, remedy);
     }
@@ -50,7 +52,7 @@ export class CountClaims {
 
   /** Makes `requireUnusedStore` fail for later drop-in stores. */
   claimWholeStore(): void {
-    this.#registry.set(this.#library, { owner: this, isReported: false });
+    this.#registry.set(this.#library, { owner: this, hasWarned: false });
   }
 
   /**
@@ -66,10 +68,10 @@ export class CountClaims {
     const isConflict = earlier !== undefined && !this.#isReloadOf(earlier.owner);
     const hasRoom = earlier !== undefined || registry.size < MAX_CLAIMS;
     if (hasRoom) {
-      registry.set(name, { owner: this, isReported: isConflict });
+      registry.set(name, { owner: this, hasWarned: isConflict });
     }
 
-    if (isConflict && !earlier.isReported) {
+    if (isConflict && !earlier.hasWarned) {
       const message = `Two limiters of ${this.#library} have the prefix "${prefix}", and share their counts. ${remedy}`;
       emitWarning({ code: "TIDEGATE_SHARED_COUNTS", message });
     }

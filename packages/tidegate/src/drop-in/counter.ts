@@ -23,7 +23,9 @@ interface LibraryTraits {
   readonly defaultOnFailure?: "error" | "local";
 }
 
-/** The numbers may come from a function of the request, so their cache is bounded. */
+const PLACEHOLDER_RULE = { windowMs: 60_000 };
+
+/** The library may compute a different window and limit for each request, so their cache is bounded. */
 const MAX_CACHED_RULES = 1_000;
 
 export class Counter {
@@ -50,7 +52,7 @@ export class Counter {
     const { prefix, timeout, onStoreFailure } = this.#settings;
     this.#outages = new OutageHandling(onStoreFailure);
     this.#policy = {
-      limits: [buildLimit({ windowMs: 60_000 })],
+      limits: [buildLimit(PLACEHOLDER_RULE)],
       timeout,
       onStoreFailure: this.#outages.policyMode,
     };
@@ -61,27 +63,33 @@ export class Counter {
     if (needsWholeStore) this.claims.claimWholeStore();
   }
 
-  /** @param key the parts that identify the count, such as a route and a caller. */
+  /**
+   * Adds, reads or removes a hit, and returns the number of hits in the window.
+   * @param key the parts that identify the count, such as a route and a caller.
+   * @param rule the window and the limit that the library has passed.
+   */
   async call(
     method: CounterMethod,
     key: readonly unknown[],
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
     const request = this.#buildRequest(key, rule);
-    const answer = await this.#send(method, request).catch(this.#outages.swallow);
-    this.#outages.throwIfStoreFailed(answer);
+    const decisionOrOutage = await this.#send(method, request).catch(
+      this.#outages.swallowOrRethrow,
+    );
+    this.#outages.throwIfStoreFailed(decisionOrOutage);
 
     // During an outage, a refund rejects, but a peek still returns a decision.
-    const decision = answer ?? (await this.#limiter.peek(request));
+    const decision = decisionOrOutage ?? (await this.#limiter.peek(request));
 
-    // A hit that the store has missed counts as the first.
+    // If the store has failed, the decision shows no hits. The library must still see the one that it has just added.
     const minHits = method === "check" ? 1 : 0;
     return { ...decision, hits: Math.max(decision.limit - decision.remaining, minHits) };
   }
 
   async reset(key: readonly unknown[]): Promise<void> {
     const request = { policy: this.#library, key: this.#buildKey(key) };
-    await this.#limiter.reset(request).catch(this.#outages.swallow);
+    await this.#limiter.reset(request).catch(this.#outages.swallowOrRethrow);
   }
 
   async close(): Promise<void> {
@@ -135,7 +143,7 @@ export class Counter {
     return name;
   }
 
-  /** No count is lost, because the counts are in the store. */
+  /** Only cached limits and policies are dropped. The counts stay in the store. */
   #clearCacheIfFull(): void {
     if (this.#limitsByRule.size + this.#blockingPolicies.size < MAX_CACHED_RULES) return;
 
@@ -159,7 +167,7 @@ class OutageHandling {
   }
 
   /** Swallows the error of an unreachable store, unless the application wants it. Overload is no outage. */
-  readonly swallow = (error: unknown): undefined => {
+  readonly swallowOrRethrow = (error: unknown): undefined => {
     const isOutage = isUnavailable(error) && error !== OVERLOADED;
     if (!isOutage || this.#throws) throw error;
   };

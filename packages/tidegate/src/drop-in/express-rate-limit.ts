@@ -6,6 +6,9 @@ import { logError } from "../runtime/warnings.ts";
 import { Counter, type CounterMethod } from "./counter.ts";
 import { type DropInOptions, readLibraryNumber } from "./options.ts";
 
+/** The default of express-rate-limit. */
+const DEFAULT_WINDOW_MS = 60_000;
+
 interface Count {
   totalHits: number;
   resetTime: ReturnType<typeof dateAfter>;
@@ -37,11 +40,13 @@ export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitS
 
   // The library passes its window later, to init(). Version 8 only logs an error that init() throws, so an invalid
   // window is kept, and fails each call too.
-  let givenWindowMs = 60_000;
-  const readWindowMs = () => readLibraryNumber("windowMs", givenWindowMs);
+  let givenWindowMs = DEFAULT_WINDOW_MS;
+  const requireWindowMs = () => readLibraryNumber("windowMs", givenWindowMs);
 
   async function call(method: CounterMethod, key: string): Promise<Count> {
-    const { hits, resetAfterMs } = await counter.call(method, [key], { windowMs: readWindowMs() });
+    const { hits, resetAfterMs } = await counter.call(method, [key], {
+      windowMs: requireWindowMs(),
+    });
     return { totalHits: hits, resetTime: dateAfter(resetAfterMs) };
   }
 
@@ -50,8 +55,7 @@ export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitS
 
     init({ windowMs }) {
       givenWindowMs = windowMs;
-      // Throws if the window is invalid.
-      readWindowMs();
+      requireWindowMs();
 
       counter.reopen();
       counter.claims.registerLimiter();

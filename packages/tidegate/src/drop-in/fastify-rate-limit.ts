@@ -101,35 +101,44 @@ function rejectUnsupported(settings: PluginSettings): void {
   }
 }
 
-/** Returns the name for the counts of a group, the whole plugin or a route. It is the same on all nodes. */
-function buildScope({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
+/** The owner of the settings: the plugin itself, one of its routes, or a limiter from the plugin's rateLimit(). */
+function ownerOf({ routeInfo }: PluginSettings): "plugin" | "route" | "custom" {
+  if (routeInfo === undefined) return "plugin";
+  return routeInfo.url === undefined ? "custom" : "route";
+}
+
+/** Returns the "scope" of some settings: the name that keeps their counts apart. It is the same on all nodes. */
+function buildScope(settings: PluginSettings): string {
+  const { routeInfo, groupId, max, timeWindow } = settings;
   // Either may be a function, which has no stable name.
   const limit = typeof max === "number" ? max : "";
   const window = typeof timeWindow === "number" ? timeWindow : "";
-
   if (groupId) return `group ${window} ${groupId}`;
-  if (routeInfo === undefined) return "global";
 
-  // A limiter from the plugin's rateLimit() has no name, so only its numbers can separate it from the others.
-  if (routeInfo.url === undefined) return `custom ${limit}/${window}`;
+  switch (ownerOf(settings)) {
+    case "plugin":
+      return "global";
+    case "custom":
+      // It has no name, so only its numbers can separate it from the others.
+      return `custom ${limit}/${window}`;
+    case "route":
+      return `${joinMethods([routeInfo?.method].flat())} ${routeInfo?.url}`;
+  }
+}
 
-  const methods = [routeInfo.method].flat();
+/** GET and HEAD share a count. */
+function joinMethods(methods: readonly (string | undefined)[]): string {
   const isRead = methods.includes("GET") || methods.includes("HEAD");
-  return `${isRead ? "GET" : methods.join(",")} ${routeInfo.url}`;
+  return isRead ? "GET" : methods.join(",");
 }
 
 /** Warns if two limiters get the same scope by accident. A route's scope is unique, and a group shares on purpose. */
-function claimCounts(
-  counter: Counter,
-  { routeInfo, groupId }: PluginSettings,
-  scope: string,
-): void {
-  if (routeInfo === undefined) {
+function claimCounts(counter: Counter, settings: PluginSettings, scope: string): void {
+  const owner = ownerOf(settings);
+  if (owner === "plugin") {
     counter.claims.registerLimiter();
-  } else if (routeInfo.url === undefined && !groupId) {
-    counter.claims.registerLimiter(
-      scope,
-      "Give each call of rateLimit() or createRateLimit() a groupId.",
-    );
+  } else if (owner === "custom" && !settings.groupId) {
+    const remedy = "Give each call of rateLimit() or createRateLimit() a groupId.";
+    counter.claims.registerLimiter(scope, remedy);
   }
 }

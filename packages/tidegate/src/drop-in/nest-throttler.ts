@@ -7,9 +7,9 @@ import { Counter } from "./counter.ts";
 import { type HitRule, MAX_LOGGED_HITS } from "./hit-rule.ts";
 import { type DropInOptions, readLibraryNumber } from "./options.ts";
 
-const OLD_VERSION = 'with an older throttler than version 6, upgrade it or use "tidegate/nest"';
+const UPGRADE_ADVICE = 'with an older throttler than version 6, upgrade it or use "tidegate/nest"';
 
-/** Times are in milliseconds. */
+/** The arguments of `increment`. `ttl` is the window. Times are in milliseconds. */
 type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
 
 type ThrottlerRule = Required<Omit<HitRule, "cost">>;
@@ -44,7 +44,7 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
   return {
     async increment(key, ttl, givenLimit, blockDuration, throttlerName) {
       const windowMs = readLibraryNumber("ttl", ttl);
-      const limit = readLibraryNumber("limit", givenLimit, OLD_VERSION);
+      const limit = readLibraryNumber("limit", givenLimit, UPGRADE_ADVICE);
       const blockMs = readLibraryNumber("blockDuration", blockDuration);
 
       const rule = { windowMs, limit, blockMs, slides: true };
@@ -53,6 +53,7 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
         runResetTimer(counter, [throttlerName, key], windowMs),
       ]);
       return {
+        // We do not count denied hits, but the throttler expects a denial to exceed the limit.
         totalHits: allowed ? hits : limit + 1,
         timeToExpire: Math.ceil(resetAfterMs / 1_000),
         isBlocked: !allowed,
@@ -90,7 +91,8 @@ async function countHit(
   const isDeniedByCount = !allowed && isCounted(decision);
   if (!isDeniedByCount || !startsShortBlock(rule, result.waitMs)) return result;
 
-  // With a large limit, a denial may rest on an estimate, and start no block. Only a block denies a cost of 0.
+  // A limit this large is counted approximately, and its denial may have started no block. To find out, peek with a
+  // cost of 0, which only a block denies.
   if (limit > MAX_LOGGED_HITS) {
     const probe = await counter.call("peek", key, { ...rule, cost: 0 });
     if (probe.allowed) return result;
@@ -126,7 +128,7 @@ function runResetTimer(
 function rejectOldThrottler(): void {
   const version = installedVersion("@nestjs/throttler");
   if (version !== undefined && Number.parseInt(version, 10) < 6) {
-    throw optionError("@nestjs/throttler", "version 6 or later", version, OLD_VERSION);
+    throw optionError("@nestjs/throttler", "version 6 or later", version, UPGRADE_ADVICE);
   }
 }
 
