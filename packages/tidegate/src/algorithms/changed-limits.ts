@@ -8,6 +8,7 @@
 // 3. A key keeps at most 16 inactive counts. Further ones are merged into one upper bound, and a limit that finds no
 //    count of its own starts with that.
 //
+// The `id` of a limit is its name, or else its unit and period. Its `rule` is the format of its numbers.
 // Reasons: docs/design/changed-limits.md. Lua twin: lua/changed-limits.lua.
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
@@ -35,7 +36,7 @@ const MAX_INACTIVE = 16;
 
 /**
  * Converts a key's state from the limits `before` to the limits `after`. The result takes over logs and permits, so do
- * not use `keyState` afterwards. With `isPeek`, it copies them instead.
+ * not use `keyState` afterwards. With `isPeek`, for a dry run, it copies them instead.
  */
 export function carryOver(
   before: readonly CompiledLimit[],
@@ -47,29 +48,39 @@ export function carryOver(
   const metadata = advanceMetadata(metadataOf(keyState), now);
   const active = countsOf(before, keyState);
   const unexpired = [...active, ...metadata.inactive].filter((count) => endOf(count) > now);
-  const kept = keptCounts(before, after);
+  const earlierCounts = keptCounts(before, after).map((from) =>
+    from < 0 ? undefined : active[from],
+  );
 
   // Every count becomes inactive, unless a new limit takes its place.
   const inactive = new Set(unexpired);
   const carried = freshState(after, now);
   for (const [index, limit] of after.entries()) {
     const state = stateOfLimit(after, carried, index);
-    const previous = active[kept[index]!];
+    const earlier = earlierCounts[index];
 
-    // The usual case: the limit has kept its id and the format of its numbers, so they need no conversion.
-    if (previous?.id === countIdOf(limit)) {
-      moveInto(state, isPeek ? withCopiedEntries(previous) : previous);
-      inactive.delete(previous);
+    // The usual case: the numbers need no conversion.
+    if (earlier !== undefined && hasIdAndRuleOf(earlier, limit)) {
+      moveInto(state, isPeek ? withCopiedEntries(earlier) : earlier);
+      inactive.delete(earlier);
       continue;
     }
 
     // Besides the count of its earlier version, the limit may have an inactive one from the last time it applied.
-    const candidates = unexpired.filter((count) => count === previous || belongsTo(count, limit));
-    if (candidates.length > 0) {
-      const replaced = continueFullest(candidates, limit, state);
-      for (const count of replaced) inactive.delete(count);
-    } else {
+    const candidates = unexpired
+      .filter((count) => count === earlier || belongsTo(count, limit))
+      .sort((a, b) => usedOf(b, now) - usedOf(a, now));
+    const [fullest] = candidates;
+    if (fullest === undefined) {
       raise(limit, state, Math.min(mergedUnitsAt(metadata.merged, now), limit.limit));
+      continue;
+    }
+
+    continueCount(fullest, limit, state);
+    const covered = overflows(fullest, limit, now) ? candidates.slice(1) : candidates;
+    for (const count of covered) {
+      // A count with another id, as from before the limit got a name, stays in case that id comes back.
+      if (hasSameId(count.limit, limit)) inactive.delete(count);
     }
   }
   return { ...carried, metadata: withInactive(metadata, [...inactive], now) };
@@ -88,27 +99,21 @@ export function countsOf(limits: readonly CompiledLimit[], keyState: State): Lim
   });
 }
 
+function hasIdAndRuleOf(count: LimitCount, limit: CompiledLimit): boolean {
+  return count.id === countIdOf(limit);
+}
+
+/** Whether a count has the id of a limit, and can be converted to its format. */
 function belongsTo(count: LimitCount, limit: CompiledLimit): boolean {
   return hasSameId(count.limit, limit) && hasSameFamily(count.limit, limit);
 }
 
 /**
- * Fills the empty state of a limit with the fullest of `counts`, of which there must be at least one.
- * @returns the counts that the new state replaces, because no undo will need them.
+ * Whether a conversion loses units: a bucket of 50 cannot hold a count of 80. That count must also stay as an inactive
+ * one, or a change back to the larger bucket would hand out the difference.
  */
-function continueFullest(counts: LimitCount[], limit: CompiledLimit, state: State): LimitCount[] {
-  const { now } = state;
-  const byUse = counts.toSorted((a, b) => usedOf(b, now) - usedOf(a, now));
-  const fullest = byUse[0]!;
-  continueCount(fullest, limit, state);
-
-  // A bucket of 50 cannot hold a count of 80. That count must stay, or each undo would hand out the difference.
-  const overflows =
-    isBucket(limit) && fullest.limit.rule !== limit.rule && usedOf(fullest, now) > limit.limit;
-  const covered = overflows ? byUse.slice(1) : byUse;
-
-  // A count with another id, as before the limit got a name, stays too, in case that id comes back.
-  return covered.filter((count) => hasSameId(count.limit, limit));
+function overflows(count: LimitCount, limit: CompiledLimit, now: number): boolean {
+  return isBucket(limit) && count.limit.rule !== limit.rule && usedOf(count, now) > limit.limit;
 }
 
 /** Fills the empty state of a limit with a count, and converts that if it has another format. */

@@ -52,13 +52,14 @@ export function followClock(limit: CompiledLimit, state: State, step: ClockStep)
   }
 }
 
-/** A window that is still ahead of the clock was opened before the step back, so it is in its place already. */
+/** Moves the count of a window forward by the time that the step undoes. */
 function followClockWindow(
   limit: CompiledLimit,
   state: State,
   { from, undoneTo }: ClockStep,
 ): void {
   const isUndoing = undoneTo > from;
+  // A window that is still ahead of the clock was opened before the step back, so it is in its place already.
   const isWindowAhead = startOfCount(state) > from;
   if (!isUndoing || isWindowAhead) return;
 

@@ -6,7 +6,8 @@
 //   pace       their units also return in the same time         buckets of 50 and of 100, both refilled at 10/s
 //   rule       a count means the same, without a conversion     fixed windows of 50 and of 100 a minute
 //
-// Apart from that, each limit has an id: its name, or else its unit and period, such as "/1m".
+// A count is the state of one key under one limit. Apart from these three, each limit has an id: its name, or else
+// its unit and period, such as "/1m".
 
 import { type CompiledLimit, isBucket, isPermits } from "./dispatch.ts";
 import { isSameLimit, type LimitIdentity } from "./same-limit.ts";
@@ -34,7 +35,7 @@ function identityOf(limit: CompiledLimit): LimitIdentity {
   return { id: storedIdOf(limit), unit, period: paceOf(limit), isOwnRule: limit.isOwnRule };
 }
 
-/** Ignores the unit, because a limit that was read from a store has none in its id. */
+/** Compares two ids without their units, because a limit that was read from a store has none in its id. */
 export function hasSameId(a: CompiledLimit, b: CompiledLimit): boolean {
   return a.id === b.id || storedIdOf(a) === storedIdOf(b);
 }
@@ -78,7 +79,7 @@ function needsNoConversion(a: CompiledLimit, b: CompiledLimit): boolean {
   return a.rule === b.rule && a.isOwnRule === b.isOwnRule && hasSameId(a, b);
 }
 
-/** Whether both lists also decide alike on any state. */
+/** Like sameRules(), but the sizes and `soft` must match too. Both lists then decide alike on any state. */
 export function sameLimits(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
   if (!sameRules(a, b)) return false;
   return a.every(({ limit, soft }, index) => limit === b[index]!.limit && soft === b[index]!.soft);

@@ -9,6 +9,9 @@
 //     const mark = markOf(limit, state);       // identifies these units, to give() them back later
 //   }
 //
+// A `cost` is a number of units. A window has only numbers; a log or a concurrency limit also has "entries". Those
+// of a concurrency limit are "permits", which a caller holds until its work ends.
+//
 // All operations expect an advanced state, unless their comment says otherwise. All times are in microseconds.
 
 import {
@@ -95,7 +98,7 @@ export type CompiledLimit = {
   | ConcurrencyLimit
 );
 
-/** Whether the units of a limit are permits, which a caller holds until its work ends. */
+/** Whether the units of a limit are permits. */
 export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
   return algorithm === "concurrency";
 }
@@ -159,11 +162,13 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
   }
 }
 
+const NO_PERMIT = "";
+
 /**
  * Takes `cost` units, which must be available.
- * @param permit id of the permit for a concurrency limit, which takes nothing without one.
+ * @param permitId only for a concurrency limit, which takes nothing without one.
  */
-export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): void {
+export function take(limit: CompiledLimit, state: State, cost: number, permitId = NO_PERMIT): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -178,7 +183,7 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       takeSlidingLog(state, cost);
       break;
     case "concurrency":
-      if (permit !== "") takeConcurrency(limit, state, cost, permit);
+      if (permitId !== NO_PERMIT) takeConcurrency(limit, state, cost, permitId);
       break;
   }
 }
@@ -229,7 +234,7 @@ export function markOf(limit: CompiledLimit, state: State): number {
  * Gives back `units`, except for those that have returned by themselves. A leaky bucket takes nothing back, because
  * later requests have already received their delays. Permits are released by their id instead.
  * @param mark the result of markOf() when the units were taken. Infinity stands for the units taken last.
- * @returns for a token bucket, by how many microseconds units taken later return earlier.
+ * @returns for a token bucket, by how many microseconds units taken later return earlier; otherwise 0.
  */
 export function give(limit: CompiledLimit, state: State, units: number, mark: number): number {
   switch (limit.algorithm) {
@@ -365,6 +370,6 @@ export function windowStart(limit: CompiledLimit, now: number): number {
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */
 export function windowEnd({ algorithm, windowUs }: CompiledLimit, state: State): number {
   if (algorithm === "calendar-window") return calendarEndOf(state);
-  const isAligned = algorithm === "fixed-window" || algorithm === "sliding-window";
-  return isAligned ? startOfCount(state) + windowUs : Number.POSITIVE_INFINITY;
+  const hasEqualWindows = algorithm === "fixed-window" || algorithm === "sliding-window";
+  return hasEqualWindows ? startOfCount(state) + windowUs : Number.POSITIVE_INFINITY;
 }

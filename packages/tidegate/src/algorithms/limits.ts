@@ -48,10 +48,10 @@ function compileLimit(limit: Limit): CompiledLimit[] {
   }
 
   const { algorithm, ...options } = limit;
-  const name = validateWord("algorithm", algorithm, ALGORITHM_NAMES);
-  if (name === "burst") return burst(options as BurstOptions).flatMap(compileLimit);
+  const algorithmName = validateWord("algorithm", algorithm, ALGORITHM_NAMES);
+  if (algorithmName === "burst") return burst(options as BurstOptions).flatMap(compileLimit);
 
-  const numbers = compileWith(definitionOf(name), name, options);
+  const numbers = compileWith(definitionOf(algorithmName), algorithmName, options);
   const compiled = { ...numbers, id: limitIdOf(limit, numbers) } as CompiledLimit;
   const { unit } = options;
   return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];
@@ -83,12 +83,12 @@ export function unnamedId(limit: Limit): string {
  * The largest sliding window that is counted as a log. A sliding window estimates, and can deny the last unit to an
  * even caller. Up to this limit, one unit is 5 % or more, while an exact log takes little memory.
  */
-const MAX_LOGGED = 20;
+const MAX_LIMIT_AS_LOG = 20;
 
 /** Returns a sliding log in place of a small sliding window, and any other limit as it is. */
 export function logIfSmall(compiled: CompiledLimit): CompiledLimit {
   const { algorithm, limit, windowUs, name, unit, soft } = compiled;
-  const isSmallWindow = algorithm === "sliding-window" && limit > 0 && limit <= MAX_LOGGED;
+  const isSmallWindow = algorithm === "sliding-window" && limit > 0 && limit <= MAX_LIMIT_AS_LOG;
   if (!isSmallWindow) return compiled;
 
   const log = DEFINITIONS["sliding-log"].compile({ limit, window: windowUs, name, unit, soft }, {});

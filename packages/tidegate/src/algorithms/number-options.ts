@@ -13,12 +13,19 @@ export const MAX_ENTRIES = 1_000_000;
 /** Values that other rate limiters accept for "no limit". */
 const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimited"];
 
-/** A required number of units, from a `min` of 0 or 1. `reason` explains the maximum in the error message. */
+interface UnitsRange {
+  readonly min?: 0 | 1;
+  readonly max?: number;
+  /** Explains the maximum in the error message. */
+  readonly reason?: string;
+}
+
+/** A required number of units. */
 export function unitsOption({
   min = 0,
   max = MAX_UNITS,
   reason = "larger counts would not be exact",
-} = {}): OptionRule<number> {
+}: UnitsRange = {}): OptionRule<number> {
   const expected = min === 0 ? "0 or a positive integer" : "a positive integer";
   return {
     kind: "integer",
@@ -27,9 +34,10 @@ export function unitsOption({
     max,
     read(field, value) {
       if (value === min) return min;
-      if (Number.isInteger(value) && Number(value) > 0) {
-        return positiveInteger(field, value, max, reason);
-      }
+
+      // Only the maximum is left to check for these. Other values need the message below.
+      const isPositiveInteger = Number.isInteger(value) && Number(value) > 0;
+      if (isPositiveInteger) return positiveInteger(field, value, max, reason);
 
       const remedy = NO_LIMIT.includes(value) ? NONE_OR_UNLIMITED : undefined;
       throw optionError(field, expected, value, remedy);

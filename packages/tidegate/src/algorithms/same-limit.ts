@@ -1,5 +1,6 @@
 // Decides whether a limit is still "the same" after its list has been edited. If so, it keeps its counts, and the
-// overrides and grants that refer to it. Lua twin, for counts: lua/same-limit.lua.
+// overrides (exceptions for some keys) and grants (extra units for a key) that refer to it. Lua twin, for counts:
+// lua/same-limit.lua.
 //
 // The id of a limit is its name, or else its unit and period with a slash between them. Some examples:
 //
@@ -18,10 +19,14 @@ export interface LimitIdentity {
   readonly unit: string;
   /** Equal for limits whose units return in the same time. */
   readonly period: string;
-  /** Whether a request has brought it as a rule of its own. It is then the same only as a limit with its id. */
+  /**
+   * A request can bring limits. This is true for one that is no version of a limit of the policy. Such a limit is the
+   * same only as one with its id.
+   */
   readonly isOwnRule?: boolean | undefined;
 }
 
+/** A list of limits before and after an edit. */
 export interface ListChange {
   readonly before: readonly LimitIdentity[];
   readonly after: readonly LimitIdentity[];
@@ -38,8 +43,9 @@ export function isSameLimit(old: LimitIdentity, next: LimitIdentity, change: Lis
 
 /** Whether two limits with different ids can be one limit at all. */
 function mayBePair(old: LimitIdentity, next: LimitIdentity, change: ListChange): boolean {
-  if (isUnchanged(old, change) || isUnchanged(next, change)) return false;
-  if (old.unit !== next.unit || old.isOwnRule || next.isOwnRule) return false;
+  if (isInBothLists(old, change) || isInBothLists(next, change)) return false;
+  if (old.unit !== next.unit) return false;
+  if (old.isOwnRule || next.isOwnRule) return false;
 
   const isRenamed = hasName(old) && hasName(next);
   return !isRenamed || change.isLenient === true;
@@ -54,14 +60,14 @@ function hasOneCandidate(unit: string, change: ListChange): boolean {
   return [change.before, change.after].every((list) => {
     const ofUnit = list.filter((limit) => limit.unit === unit);
     const candidates = change.isLenient
-      ? ofUnit.filter((limit) => !isUnchanged(limit, change))
+      ? ofUnit.filter((limit) => !isInBothLists(limit, change))
       : ofUnit;
     return candidates.length === 1;
   });
 }
 
 /** A limit whose id is in both lists is paired with itself already. */
-function isUnchanged({ id }: LimitIdentity, { before, after }: ListChange): boolean {
+function isInBothLists({ id }: LimitIdentity, { before, after }: ListChange): boolean {
   return hasId(before, id) && hasId(after, id);
 }
 
@@ -87,6 +93,7 @@ export type IdPair = readonly [id: string, unnamed: string];
 
 export function readIdPair([id, unnamed]: IdPair): LimitIdentity {
   const [unit = "", period = ""] = unnamed.split("/");
+  // A concurrency limit has this word in place of a period.
   const isPermits = period === "concurrency";
   return { id, unit: isPermits ? unnamed : unit, period };
 }

@@ -9,6 +9,8 @@ import { show } from "../options/problem.ts";
 import { rejectBareNumber, requestError } from "./request.ts";
 
 const DAY_MS = 86_400_000;
+const YEAR_MS = 365 * DAY_MS;
+const MAX_HEADER_BLOCK_MS = DAY_MS;
 
 /** Headers write a long duration as "720h0m0s". People write "720h" or "30d". */
 const HEADER_DURATION = /^\d+h\d+m[\d.]+s$/;
@@ -16,20 +18,23 @@ const HEADER_DURATION = /^\d+h\d+m[\d.]+s$/;
 /** A wait that the application has computed. It may have a fraction, or be negative because its end has just passed. */
 const COMPUTED_WAIT = /^-?\d+(\.\d+)?ms$/;
 
+/** "1,5" may be two values of a repeated header, or one number. */
+const AMBIGUOUS_COMMA = /\d,\d/;
+
 /** Returns whole milliseconds, from 0 to 100 years. Calls `warn` if it shortens the time of a header to a day. */
 export function readBlockMs(
   duration: unknown,
-  clock: { now(): number },
+  clockUs: { now(): number },
   warn: (warning: ReturnType<typeof shortenedWarning>) => void,
 ): number {
   rejectBareNumber("duration", duration);
 
-  const nowMs = clock.now() / 1_000;
+  const nowMs = clockUs.now() / 1_000;
   const { source, ms } = readBlock(duration, nowMs);
-  if (source === "application" || ms <= DAY_MS) return ms;
+  if (source === "application" || ms <= MAX_HEADER_BLOCK_MS) return ms;
 
   warn(shortenedWarning(duration));
-  return DAY_MS;
+  return MAX_HEADER_BLOCK_MS;
 }
 
 interface BlockLength {
@@ -38,14 +43,14 @@ interface BlockLength {
 }
 
 function readBlock(duration: unknown, nowMs: number): BlockLength {
-  const lengthMs = readLength(duration);
-  if (lengthMs === undefined) return { source: "header", ms: readHeader(duration, nowMs) };
+  const lengthMs = readLengthMs(duration);
+  if (lengthMs === undefined) return { source: "header", ms: readHeaderMs(duration, nowMs) };
   if (isUnixTime(lengthMs, nowMs)) return { source: "header", ms: roundWait(lengthMs - nowMs) };
   return { source: "application", ms: lengthMs };
 }
 
 /** Reads a length such as "30d". Returns undefined for anything else. */
-function readLength(duration: unknown): number | undefined {
+function readLengthMs(duration: unknown): number | undefined {
   if (typeof duration !== "string" || HEADER_DURATION.test(duration)) return undefined;
   if (COMPUTED_WAIT.test(duration)) return roundWait(Number.parseFloat(duration));
 
@@ -58,7 +63,7 @@ function readLength(duration: unknown): number | undefined {
  * length is read as an instant if that is within a year from now, or if it is longer than any valid duration.
  */
 function isUnixTime(lengthMs: number, nowMs: number): boolean {
-  const isNearNow = lengthMs >= FIRST_UNIX_MS && Math.abs(lengthMs - nowMs) < 365 * DAY_MS;
+  const isNearNow = lengthMs >= FIRST_UNIX_MS && Math.abs(lengthMs - nowMs) < YEAR_MS;
   return isNearNow || lengthMs > MAX_DURATION_MS;
 }
 
@@ -66,9 +71,9 @@ function isUnixTime(lengthMs: number, nowMs: number): boolean {
  * Returns the wait in a header, or the longest if the header was repeated.
  * @throws TidegateError INVALID_REQUEST if it cannot be read.
  */
-function readHeader(text: unknown, nowMs: number): number {
-  // A comma between digits is ambiguous: "1,5" may be two values, or one number.
-  if (typeof text === "string" && !/\d,\d/.test(text)) {
+function readHeaderMs(text: unknown, nowMs: number): number {
+  if (typeof text === "string" && !AMBIGUOUS_COMMA.test(text)) {
+    // A value that cannot be read is NaN, and so is the maximum then.
     const waitMs = splitHeader(text).reduce(
       (max, value) => Math.max(max, readHeaderTime(value, nowMs)),
       0,

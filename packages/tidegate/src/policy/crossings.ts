@@ -1,8 +1,8 @@
 // Finds the calls with which a key crosses one of the `thresholds` of its policy, such as 80 % of a monthly quota.
 //
-// This needs no state of its own. A store returns the key's levels before and after each atomic step, so exactly one
-// step passes a threshold. Example: under a limit of 100, the step from 78 to 83 units crosses "80%", and the step from
-// 83 to 85 does not. See docs/design/algorithms.md.
+// This needs no state of its own. A store returns the key's "levels", its spent units, before and after each atomic
+// step, so exactly one step passes a threshold. Example: under a limit of 100, the step from 78 to 83 units crosses
+// "80%", and the step from 83 to 85 does not. See docs/design/algorithms.md.
 
 import { type CompiledLimit, windowEnd, windowStart } from "../algorithms/dispatch.ts";
 import { periodStartOf } from "../algorithms/state/holds.ts";
@@ -64,15 +64,16 @@ export function findCrossings(
   return crossings;
 }
 
-/** Only a policy with thresholds has levels. */
+/** Returns the thresholds of one limit. It is called for each level, and only a policy with thresholds has levels. */
 function thresholdsOf({ thresholds }: Policy, limitIndex: number): readonly number[] {
   return thresholds![limitIndex]!;
 }
 
 /** Returns the fewest units that reach a share of a limit. */
 export function unitsAt(share: number, limit: number): number {
-  // In doubles, 0.07 × 100 is slightly above 7, and would be rounded up to 8. The last factor removes such an error.
-  return Math.ceil(share * limit * (1 - 2 ** -51));
+  // In doubles, 0.07 × 100 is slightly above 7, and would be rounded up to 8. This factor removes such an error.
+  const justBelowOne = 1 - 2 ** -51;
+  return Math.ceil(share * limit * justBelowOne);
 }
 
 function createCrossing(
@@ -115,11 +116,10 @@ export function stillReached(
 ): Crossing[] {
   const reached: Crossing[] = [];
   for (const [index, used] of levels.entries()) {
-    for (const share of thresholdsOf(policy, index)) {
-      const crossing = crossings.findLast(
-        ({ limitName, threshold }) => limitName === policy.limitNames[index] && threshold === share,
-      );
-      if (crossing !== undefined && used >= unitsAt(share, crossing.limit)) {
+    const ofLimit = crossings.filter(({ limitName }) => limitName === policy.limitNames[index]);
+    for (const threshold of thresholdsOf(policy, index)) {
+      const crossing = ofLimit.findLast((candidate) => candidate.threshold === threshold);
+      if (crossing !== undefined && used >= unitsAt(threshold, crossing.limit)) {
         reached.push({ ...crossing, used });
       }
     }

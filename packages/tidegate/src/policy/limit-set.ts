@@ -19,7 +19,7 @@ export interface LimitOrigin {
 
 /** Checked limits with their origin. */
 export interface LimitSet extends LimitOrigin, NamedLimits {
-  /** One for each unit. */
+  /** The set as stores decide it: one part for each unit. */
   readonly policies: readonly Policy[];
   /** If a key's grants have raised these limits: the set without them. */
   readonly withoutGrants?: LimitSet;
@@ -41,7 +41,7 @@ export function createLimitSet(
   return { base, plan, choice, limits, names, policies };
 }
 
-/** Returns the part of a cost that a policy counts. That is undefined if the cost is an object without its unit. */
+/** Returns the amount that a cost states for a unit; undefined if it states none. costOf() adds the defaults. */
 export function unitsOf(
   { unit }: { readonly unit?: string | undefined },
   cost: Cost,
@@ -60,13 +60,14 @@ export function costOf(policy: { readonly unit?: string | undefined }, cost: Cos
 
 /** Whether `cost` fits all limits that can deny it, so that they allow it once enough units are available. */
 export function couldAllow({ policies }: LimitSet, cost: Cost): boolean {
+  // A shadow policy only counts, and denies nothing.
   return policies.every((policy) => policy.shadow || !isNever(policy, costOf(policy, cost)));
 }
 
 /** Stores report on limits unit by unit. This sorts such reports, in place, into the written order of the limits. */
-export function inOrderOf<Named extends { name: string }>(
+export function inOrderOf<Report extends { name: string }>(
   { names }: LimitSet,
-  limits: Named[],
-): Named[] {
-  return limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+  reports: Report[],
+): Report[] {
+  return reports.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
 }

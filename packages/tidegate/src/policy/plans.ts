@@ -20,27 +20,28 @@ import { readLimits } from "./named-limits.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import { type LimitChoice, requestError } from "./request.ts";
 
-/** The limits of a plan. The two sets differ only in their `choice`, which is "" if an override assigns the plan. */
+/** The limits of a plan, in two sets that differ only in their `choice`. */
 export interface Plan {
+  /** For a request that names the plan. Its `choice` is that name. */
   readonly chosen: LimitSet;
+  /** For a key to which an override assigns the plan. The request has chosen nothing, so its `choice` is "". */
   readonly assigned: LimitSet;
 }
 
 export type Plans = ReadonlyMap<string, Plan>;
 
 /** How many lists that requests have brought are cached for one policy. Each takes a few kilobytes. */
-const MAX_LISTS = 1_000;
+const MAX_CACHED_LISTS = 1_000;
 /** Maximum length of such a list as JSON. */
 const MAX_LIST_LENGTH = 2_000;
 const PRINTABLE_ASCII = /^[ -~]*$/;
 
 /**
  * Compiles the option `plans`.
- * @param standard the policy's own limits.
  * @throws TidegateError INVALID_OPTION
  */
-export function createPlans(standard: LimitSet, written: PolicyOptions["plans"] = {}): Plans {
-  const { base, choice } = standard;
+export function createPlans(policyLimits: LimitSet, written: PolicyOptions["plans"] = {}): Plans {
+  const { base, choice } = policyLimits;
   const path = ["policies", base.name, "plans"];
   if (!isRecord(written)) {
     throw optionError(path, "an object with a list of limits for each plan", written);
@@ -71,16 +72,16 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
   throw invalid({ path: pathOf(field), expected, got: show(name), remedy, isUnknownPlan }, code);
 }
 
-/** Creates a function that returns the limits that a request chooses, or else `standard`. */
+/** Creates a function that returns the limits that a request chooses, or else `policyLimits`. */
 export function createChooser(
-  standard: LimitSet,
+  policyLimits: LimitSet,
   plans: Plans,
 ): (request: LimitChoice) => LimitSet {
-  const limitSetOfList = createListCache(standard);
+  const limitSetOfList = createListCache(policyLimits);
 
   return ({ plan, limits }) => {
     if (limits === undefined) {
-      if (plan === undefined) return standard;
+      if (plan === undefined) return policyLimits;
       return findPlan(plans, "plan", plan, "INVALID_REQUEST").chosen;
     }
     if (plan !== undefined) throw requestError("plan", "left out if the request has limits", plan);
@@ -98,26 +99,26 @@ export function createChooser(
  * Creates a function that compiles the list of a request. It looks for the same array first, and then for an equal one.
  * Equal lists must get the same result, because cached denials compare policies by reference.
  */
-function createListCache(standard: LimitSet): (list: readonly Limit[]) => LimitSet {
+function createListCache(policyLimits: LimitSet): (list: readonly Limit[]) => LimitSet {
   const byChoice = new Map<string, LimitSet>();
   return memoize((list: readonly Limit[]) => {
     const choice = encodeChoice(list);
     const cached = byChoice.get(choice);
     if (cached !== undefined) return cached;
 
-    const set = compileList(standard, list, choice);
-    if (byChoice.size >= MAX_LISTS) byChoice.clear();
+    const set = compileList(policyLimits, list, choice);
+    if (byChoice.size >= MAX_CACHED_LISTS) byChoice.clear();
     byChoice.set(choice, set);
     return set;
   });
 }
 
-function compileList(standard: LimitSet, list: readonly Limit[], choice: string): LimitSet {
-  const { limits, names } = readLimits(standard.base.name, "limits", list);
+function compileList(policyLimits: LimitSet, list: readonly Limit[], choice: string): LimitSet {
+  const { limits, names } = readLimits(policyLimits.base.name, "limits", list);
   const marked = limits.map((limit) =>
-    isVersionOfPolicy(limit, limits, standard) ? limit : { ...limit, isOwnRule: true },
+    isVersionOfPolicy(limit, limits, policyLimits) ? limit : { ...limit, isOwnRule: true },
   );
-  return createLimitSet({ ...standard, choice }, { limits: marked, names });
+  return createLimitSet({ ...policyLimits, choice }, { limits: marked, names });
 }
 
 /**
@@ -128,10 +129,10 @@ function compileList(standard: LimitSet, list: readonly Limit[], choice: string)
 function isVersionOfPolicy(
   limit: CompiledLimit,
   list: readonly CompiledLimit[],
-  standard: LimitSet,
+  policyLimits: LimitSet,
 ): boolean {
-  const hasPolicyIds = idsOfUnit(list, limit.unit) === idsOfUnit(standard.limits, limit.unit);
-  return hasPolicyIds || limit.name === standard.base.name;
+  const hasPolicyIds = idsOfUnit(list, limit.unit) === idsOfUnit(policyLimits.limits, limit.unit);
+  return hasPolicyIds || limit.name === policyLimits.base.name;
 }
 
 /** The limits of one unit share a state. Returns their ids, as one string to compare. */
@@ -172,6 +173,6 @@ export function stringifyLimits(limits: readonly Limit[]): string {
 }
 
 /** Returns a policy's own limits, and then those of each plan. */
-export function limitSetsOf(standard: LimitSet, plans: Plans): LimitSet[] {
-  return [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+export function limitSetsOf(policyLimits: LimitSet, plans: Plans): LimitSet[] {
+  return [policyLimits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
 }

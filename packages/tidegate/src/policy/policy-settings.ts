@@ -27,10 +27,13 @@ const DEFAULT_ID_TTL_MS = 60_000;
 export const MAX_RECORD_MS = 86_400_000;
 
 export const DEFAULT_TIMEOUT_MS = 50;
-/** With credit, few checks wait for the store, so it may be on another continent. */
+/** The default with `maxOvershoot`. Few checks then wait for the store, so it may be on another continent. */
 const CREDIT_TIMEOUT_MS = 500;
 /** The longest timeout. Tidegate's own Redis connection ends a call after a second anyway. */
 export const MAX_TIMEOUT_MS = 1_000;
+
+/** The largest `minCredit`. */
+const MAX_CREDIT_UNITS = 1e9;
 
 /** Settings that apply to all keys of a policy, with or without an override. */
 export type PolicySettings = Omit<PolicyOptions, "limits" | "plans" | "coordination" | "overrides">;
@@ -76,6 +79,7 @@ export function readSettings(base: PolicyBase, limits: NamedLimits) {
   };
 }
 
+/** Returns 0 if denials start no block. */
 function readBlockUs(field: FieldName, blockFor: string | undefined): number {
   return blockFor === undefined ? 0 : 1_000 * parseDurationWithUnit(field, blockFor);
 }
@@ -103,11 +107,16 @@ function readSharing(settings: PolicySettings) {
     setsTimeout: settings.timeout !== undefined,
     onStoreFailure: validateWord("onStoreFailure", onStoreFailure, FAILURE_ANSWERS),
     maxOvershoot: readOvershoot(settings.maxOvershoot),
-    minCredit: validateNumber("minCredit", minCredit, { min: 0, max: 1e9, whole: true }),
+    minCredit: validateNumber("minCredit", minCredit, {
+      min: 0,
+      max: MAX_CREDIT_UNITS,
+      whole: true,
+    }),
     partition: validateWord("partition", partition, PARTITIONS),
   };
 }
 
+/** Returns 0, which allows no credit, if the option is left out. */
 function readOvershoot(value: unknown): number {
   if (value === undefined) return 0;
   if (typeof value === "number" && value > 0 && value <= 1) return value;

@@ -94,7 +94,7 @@ function isReservationOfOne(held: { readonly requests: readonly CheckRequest[] }
   return held.requests.length === 1 && "allowed" in held && !("parts" in held);
 }
 
-/** A request of `checkEach` may have an id. Returns it without that, and an invalid request, even null, as it is. */
+/** Removes the id that a request of `checkEach` may have. The request is not yet validated, so it may even be null. */
 export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
   return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
 }
@@ -121,12 +121,12 @@ function notARequest(value: unknown): TidegateError {
   return requestError("request", "an object with policy and key", value);
 }
 
-const FIELDS = ["policy", "key", "cost", "plan", "limits"];
+const REQUEST_FIELDS = ["policy", "key", "cost", "plan", "limits"];
 
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
 export function rejectOtherFields(request: KeyRequest): void {
   for (const name in request) {
-    if (FIELDS.includes(name)) continue;
+    if (REQUEST_FIELDS.includes(name)) continue;
 
     const value: unknown = request[name as keyof KeyRequest];
     if (value !== undefined) throw otherFieldError(name, value);
@@ -135,10 +135,12 @@ export function rejectOtherFields(request: KeyRequest): void {
 
 function otherFieldError(name: string, value: unknown): TidegateError {
   // `limit` is an option of reset(), but more likely a misspelt `limits`.
-  if (name !== "limit" && isCallOption(name))
+  const isMisplacedOption = name !== "limit" && isCallOption(name);
+  if (isMisplacedOption) {
     return requestError(name, "an option of the call, not of its request", value);
+  }
 
-  const problem = unknownKey([name], FIELDS, "field");
+  const problem = unknownKey([name], REQUEST_FIELDS, "field");
   return invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
 }
 
@@ -180,10 +182,11 @@ export function validateKey(key: unknown): string {
   throw stringError("key", MAX_KEY_LENGTH, key);
 }
 
-function stringError(field: FieldName, max: number, value: unknown): TidegateError {
+/** The error for a value that is no string, an empty one, or one that is too long. */
+function stringError(field: FieldName, maxLength: number, value: unknown): TidegateError {
   const isTooLong = typeof value === "string" && value.length > 0;
   const got = isTooLong ? `${value.length} characters` : show(value);
-  const expected = `a string of 1 to ${max} characters`;
+  const expected = `a string of 1 to ${maxLength} characters`;
   return invalid({ path: pathOf(field), expected, got }, "INVALID_REQUEST");
 }
 
@@ -195,9 +198,9 @@ export function validateUnits(units: unknown, field: FieldName = "cost"): void {
 
 /** Throws unless `cost` is a number of units, or a plain object of such numbers. */
 export function validateCost(cost: unknown, field: FieldName = "cost"): void {
-  const isRecord =
+  const isByUnit =
     typeof cost === "object" && Object.prototype.toString.call(cost) === "[object Object]";
-  if (!isRecord) {
+  if (!isByUnit) {
     validateUnits(cost, field);
     return;
   }

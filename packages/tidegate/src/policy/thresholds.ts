@@ -12,7 +12,7 @@ interface WrittenPolicy {
 }
 
 /** Maximum number of thresholds of one limit. */
-const MAX_SHARES = 10;
+const MAX_THRESHOLDS = 10;
 
 const QUOTA_ALGORITHMS: readonly CompiledLimit["algorithm"][] = [
   "fixed-window",
@@ -33,15 +33,15 @@ export function isQuota({ algorithm }: CompiledLimit): boolean {
 export function validateThresholds({ name, settings }: WrittenPolicy, quotaNames: string[]): void {
   const { thresholds = {} } = settings;
   const path = ["policies", name, "thresholds"];
-  const isObject = Object(thresholds) === thresholds && !Array.isArray(thresholds);
-  if (!isObject) {
+  const isPrimitive = Object(thresholds) !== thresholds;
+  if (isPrimitive || Array.isArray(thresholds)) {
     throw optionError(path, 'shares by name of a limit, such as { month: ["80%"] }', thresholds);
   }
 
-  const unknown = Object.keys(thresholds).find((limitName) => !quotaNames.includes(limitName));
-  if (unknown !== undefined) {
+  const unknownName = Object.keys(thresholds).find((limitName) => !quotaNames.includes(limitName));
+  if (unknownName !== undefined) {
     const expected = "the name of a window or sliding-log limit in limits or plans";
-    throw optionError([...path, unknown], expected, unknown);
+    throw optionError([...path, unknownName], expected, unknownName);
   }
 }
 
@@ -57,8 +57,8 @@ export function resolveThresholds(
 
   const path = ["policies", policy.name, "thresholds", limitName];
   const written = thresholds[limitName];
-  if (!Array.isArray(written) || written.length > MAX_SHARES) {
-    throw optionError(path, `a list of up to ${MAX_SHARES} shares, such as ["80%"]`, written);
+  if (!Array.isArray(written) || written.length > MAX_THRESHOLDS) {
+    throw optionError(path, `a list of up to ${MAX_THRESHOLDS} shares, such as ["80%"]`, written);
   }
 
   const shares = new Set(written.map((share, index) => readShare([...path, index], share)));

@@ -59,22 +59,26 @@ export function burst<Unit extends string = never>(
 
   const { unit } = options;
   const unitOption = unit === undefined ? {} : { unit };
-  const nameOption = name === undefined ? {} : { name: `${name}-rate` };
   const burstUnits = (upToPerUs - ratePerUs) * forUs;
   const sustained = tokenBucket({
     capacity: Math.round(Math.max(1, ratePerUs * SECOND_US) + burstUnits),
     refill: options.rate,
-    ...nameOption,
+    ...(name === undefined ? {} : { name: `${name}-rate` }),
     ...unitOption,
   });
-
-  // Without a name, a limit is identified by its period. Both rates often have the same, so this one needs a name.
-  const prefix = name ?? unit;
   const peak = tokenBucket({
     capacity: Math.max(1, Math.round(upToPerUs * SECOND_US)),
     refill: options.upTo,
-    name: prefix === undefined ? "peak" : `${prefix}-peak`,
+    name: nameOfPeak(name ?? unit),
     ...unitOption,
   });
   return [sustained, peak];
+}
+
+/**
+ * A limit without a name is identified by its unit and period. Both buckets often have the same, so the second always
+ * gets a name. The prefix keeps the bursts of a policy apart: "tokens-peak".
+ */
+function nameOfPeak(prefix: string | undefined): string {
+  return prefix === undefined ? "peak" : `${prefix}-peak`;
 }

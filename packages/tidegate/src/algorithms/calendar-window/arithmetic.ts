@@ -85,8 +85,8 @@ function openCurrentWindow(limit: CalendarWindowLimit, state: State): void {
   if (oldEnd > state.now) return;
 
   // The old window has ended. Its total is the previous one, unless a whole unused window lies in between.
-  const isKept = limit.keepsPrevious && oldEnd >= startOfCount(state);
-  write(state, PREVIOUS, isKept ? ownUnitsOf(state) : 0);
+  const becomesPrevious = limit.keepsPrevious && oldEnd >= startOfCount(state);
+  write(state, PREVIOUS, becomesPrevious ? ownUnitsOf(state) : 0);
   write(state, COUNT, earlierUnitsOf(state));
 }
 
@@ -109,16 +109,16 @@ export function setCalendarWindow(limit: CalendarWindowLimit, state: State, inst
 /** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
 export function waitCalendarWindow(limit: LimitBase, state: State, cost: number): number {
   const missing = countOf(state) + cost - limit.limit;
-  return waitCount(limit, state, cost, returnedAt(state, missing));
+  return waitCount(limit, state, cost, whenReturned(state, missing));
 }
 
 /** Returns the microseconds until no units are in use. */
 export function resetAfterCalendarWindow(state: State): number {
-  return countOf(state) > 0 ? returnedAt(state, countOf(state)) - state.now : 0;
+  return countOf(state) > 0 ? whenReturned(state, countOf(state)) - state.now : 0;
 }
 
 /** Returns the instant by which `units` of those in use have returned. */
-function returnedAt(state: State, units: number): number {
+function whenReturned(state: State, units: number): number {
   const end = calendarEndOf(state);
   if (earlierUnitsOf(state) === 0) return end;
 
@@ -130,7 +130,8 @@ function returnedAt(state: State, units: number): number {
 
 /**
  * Gives `units` back to the window in which they were taken.
- * @param mark an instant in that window, usually its start, or the result of movedMark().
+ * @param mark identifies that window, in the receipt of a request: an instant in it, usually its start. If the windows
+ *   have been moved since, movedMark() has flagged it.
  */
 export function giveCalendarWindow(
   limit: LimitBase,
@@ -139,7 +140,7 @@ export function giveCalendarWindow(
   mark: number,
 ): void {
   if (isMarkOfEarlier(state, mark)) {
-    removeEarlier(state, Math.min(units, earlierUnitsOf(state)));
+    freeEarlierUnits(state, Math.min(units, earlierUnitsOf(state)));
     return;
   }
 
@@ -182,7 +183,7 @@ export function lastingCalendarWindow(state: State): number {
  * they may yet become the previous total.
  */
 export function clearCalendarWindow(state: State): void {
-  if (state.now < earlierEndOf(state)) removeEarlier(state, earlierUnitsOf(state));
+  if (state.now < earlierEndOf(state)) freeEarlierUnits(state, earlierUnitsOf(state));
   if (state.now < calendarEndOf(state)) write(state, COUNT, earlierUnitsOf(state));
 }
 
@@ -202,7 +203,7 @@ export function keptForPrevious(
 
 /**
  * Adds the units of `other` to a state. All three states must be advanced.
- * @param known an earlier version of `other`, whose units the state has already.
+ * @param known an older version of `other`, whose units the state has already.
  */
 export function addCalendarWindow(state: State, other: State, known: State): void {
   for (const slot of [COUNT, PREVIOUS, EARLIER]) {
@@ -243,15 +244,14 @@ function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
   if (earlierEnd <= state.now) {
     const hasEndedLast = earlierEnd > startOfCount(state);
     if (keepsPrevious && hasEndedLast) write(state, PREVIOUS, earlierUnitsOf(state));
-    removeEarlier(state, earlierUnitsOf(state));
+    freeEarlierUnits(state, earlierUnitsOf(state));
   } else if (earlierEnd > calendarEndOf(state) + maxLengthUs(state)) {
     // So distant an end means that the clock was stepped back. The units stay in the count, as the window's own.
     setEarlierUnits(state, 0);
   }
 }
 
-/** Frees some of the earlier units. */
-function removeEarlier(state: State, units: number): void {
+function freeEarlierUnits(state: State, units: number): void {
   write(state, COUNT, countOf(state) - units);
   setEarlierUnits(state, earlierUnitsOf(state) - units);
 }

@@ -69,58 +69,79 @@ export function createCalendar(
   const offsetAt = createOffsets(timeZone);
   const firstDayOf = createFirstDays(period, startsOn);
   const startSecond = secondOfDay(startsAt);
-
-  // These three identify a window by its first day.
-  const next = (firstDay: number) => firstDayOf(firstDay + DAYS_MAX[period]);
-  const previous = (firstDay: number) => firstDayOf(firstDay - 1);
-  const startOf = (firstDay: number) =>
-    instantOfLocalTime(firstDay * DAY_SECONDS + startSecond, offsetAt) * SECOND_US;
-
-  function findBoundaries(nowUs: number): Float64Array {
-    const isInstant = Math.abs(nowUs) <= Number.MAX_SAFE_INTEGER;
-    if (!isInstant) throw new RangeError(`not an instant in integer microseconds: ${nowUs}`);
-
-    // Begin with the window of the local date. With `startsAt`, that window may not have begun yet.
-    const seconds = Math.floor(nowUs / SECOND_US);
-    const today = Math.floor((seconds + offsetAt(seconds)) / DAY_SECONDS);
-    let firstDay = firstDayOf(today);
-    let start = startOf(firstDay);
-    while (start > nowUs) {
-      firstDay = previous(firstDay);
-      start = startOf(firstDay);
-    }
-
-    // If the clocks have gone back over midnight, it may have ended already.
-    let laterDay = next(firstDay);
-    let end = startOf(laterDay);
-    while (end <= nowUs) {
-      firstDay = laterDay;
-      start = end;
-      laterDay = next(firstDay);
-      end = startOf(laterDay);
-    }
-
-    // Add the neighbours. A date that the zone skipped starts at the same instant as the next, and is left out.
-    let earlierDay = previous(firstDay);
-    while (startOf(earlierDay) >= start) earlierDay = previous(earlierDay);
-    const boundaries = [startOf(earlierDay), start, end];
-    while (boundaries.length < BOUNDARIES) {
-      laterDay = next(laterDay);
-      const boundary = startOf(laterDay);
-      if (boundary > boundaries.at(-1)!) boundaries.push(boundary);
-    }
-    return Float64Array.from(boundaries);
-  }
+  const windows: Windows = {
+    ofLocalDate(nowUs) {
+      const seconds = Math.floor(nowUs / SECOND_US);
+      return firstDayOf(Math.floor((seconds + offsetAt(seconds)) / DAY_SECONDS));
+    },
+    next: (firstDay) => firstDayOf(firstDay + DAYS_MAX[period]),
+    previous: (firstDay) => firstDayOf(firstDay - 1),
+    startUs: (firstDay) =>
+      instantOfLocalTime(firstDay * DAY_SECONDS + startSecond, offsetAt) * SECOND_US,
+  };
 
   // A cache hit takes 6 ns. findBoundaries() takes about 60 us, or 140 us near a clock change, nearly all in Intl.
   let cached: Float64Array = new Float64Array(BOUNDARIES);
   return {
     boundariesAround(nowUs) {
       const isCached = nowUs >= cached[WINDOW_START]! && nowUs < cached[WINDOW_END]!;
-      if (!isCached) cached = findBoundaries(nowUs);
+      if (!isCached) cached = findBoundaries(windows, nowUs);
       return cached;
     },
   };
+}
+
+/** The sequence of a calendar's windows. Each is identified by its first day. */
+interface Windows {
+  /** Returns the window that contains the local date of an instant. */
+  ofLocalDate(nowUs: number): number;
+  next(firstDay: number): number;
+  previous(firstDay: number): number;
+  startUs(firstDay: number): number;
+}
+
+function findBoundaries(windows: Windows, nowUs: number): Float64Array {
+  const isInstant = Math.abs(nowUs) <= Number.MAX_SAFE_INTEGER;
+  if (!isInstant) throw new RangeError(`not an instant in integer microseconds: ${nowUs}`);
+
+  const { firstDay, start, end } = findWindow(windows, nowUs);
+
+  // Add the neighbours. A date that the zone skipped starts at the same instant as the next, and is left out.
+  let earlierDay = windows.previous(firstDay);
+  while (windows.startUs(earlierDay) >= start) earlierDay = windows.previous(earlierDay);
+
+  const boundaries = [windows.startUs(earlierDay), start, end];
+  let laterDay = windows.next(firstDay);
+  while (boundaries.length < BOUNDARIES) {
+    laterDay = windows.next(laterDay);
+    const boundary = windows.startUs(laterDay);
+    if (boundary > boundaries.at(-1)!) boundaries.push(boundary);
+  }
+  return Float64Array.from(boundaries);
+}
+
+/** Returns the window that contains an instant. That is usually the window of the local date. */
+function findWindow(
+  windows: Windows,
+  nowUs: number,
+): { firstDay: number; start: number; end: number } {
+  let firstDay = windows.ofLocalDate(nowUs);
+
+  // With `startsAt`, that window may not have begun yet.
+  let start = windows.startUs(firstDay);
+  while (start > nowUs) {
+    firstDay = windows.previous(firstDay);
+    start = windows.startUs(firstDay);
+  }
+
+  // If the clocks have gone back over midnight, it may have ended already.
+  let end = windows.startUs(windows.next(firstDay));
+  while (end <= nowUs) {
+    firstDay = windows.next(firstDay);
+    start = end;
+    end = windows.startUs(windows.next(firstDay));
+  }
+  return { firstDay, start, end };
 }
 
 /** Returns the seconds from midnight to a time such as "14:30" or "14:30:05"; 0 for "". */
@@ -170,18 +191,18 @@ function firstDayOfMonth(day: number, date: number): number {
 /** @param month with `date`, the day on which years start. */
 function firstDayOfYear(day: number, month: number, date: number): number {
   const { year } = monthOf(day);
-  const start = daysFromCivil(year, month, date);
-  return start <= day ? start : daysFromCivil(year - 1, month, date);
+  const start = dayOfDate(year, month, date);
+  return start <= day ? start : dayOfDate(year - 1, month, date);
 }
 
-/** Like daysFromCivil(), but returns the last day of a month that is too short for `date`. */
+/** Like dayOfDate(), but returns the last day of a month that is too short for `date`. */
 function dayInMonth(year: number, month: number, date: number): number {
-  const lastDay = daysFromCivil(year, month + 1, 1) - 1;
-  return Math.min(daysFromCivil(year, month, date), lastDay);
+  const lastDay = dayOfDate(year, month + 1, 1) - 1;
+  return Math.min(dayOfDate(year, month, date), lastDay);
 }
 
 /** Returns the days from 1970-01-01 to a date. `month` may also be 0 or 13, in the year before or after. */
-function daysFromCivil(year: number, month: number, date: number): number {
+function dayOfDate(year: number, month: number, date: number): number {
   return Date.UTC(year, month - 1, date) / (DAY_SECONDS * 1_000);
 }
 

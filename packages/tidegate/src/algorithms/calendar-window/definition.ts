@@ -82,16 +82,17 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       soft,
       name,
       windowUs: SHORTEST_DAYS[period] * DAY_US,
-      rule: `${code},${period},${encodeStart(timeZone, startsOn, startsAt)}`,
+      rule: `${code},${period},${encodeZoneAndStart(timeZone, startsOn, startsAt)}`,
       width: CALENDAR_WIDTH,
       keepsPrevious: keepPrevious,
     };
   },
   encode: ({ timeZone, startsOn, startsAt }) => [timeZone, startsOn, startsAt],
   decode(common, rule, [timeZone = "UTC", day, startsAt]): CalendarWindowLimit {
-    const per = rule.split(",")[1] as CalendarPeriod;
+    const [, period] = rule.split(",");
+    const per = period as CalendarPeriod;
     const keepPrevious = rule.startsWith(CODE_WITH_PREVIOUS);
-    const startsOn = decodeDay(day);
+    const startsOn = decodeStartsOn(day);
     return this.compile({ ...common, per, timeZone, startsOn, startsAt, keepPrevious }, {});
   },
   toLua({ limit, calendar, keepsPrevious }, { fromUs, untilUs }) {
@@ -141,7 +142,7 @@ export function calendarWindow<Unit extends string = never>(
 }
 
 /** Returns the last field of a rule, such as "Europe/Berlin/15/T1430". A rule cannot contain colons. */
-function encodeStart(timeZone: string, startsOn?: CalendarStart, startsAt?: string): string {
+function encodeZoneAndStart(timeZone: string, startsOn?: CalendarStart, startsAt?: string): string {
   const parts = [timeZone];
   if (startsOn) parts.push(String(startsOn));
   if (startsAt) parts.push(`T${startsAt}`);
@@ -149,7 +150,7 @@ function encodeStart(timeZone: string, startsOn?: CalendarStart, startsAt?: stri
 }
 
 /** All stored values are strings, but a day of the month must be a number again. The usual day is left out. */
-function decodeDay(stored = ""): string | number | undefined {
+function decodeStartsOn(stored = ""): string | number | undefined {
   if (stored === "") return undefined;
   return /^\d+$/.test(stored) ? Number(stored) : stored;
 }

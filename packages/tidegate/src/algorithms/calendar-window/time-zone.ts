@@ -48,13 +48,14 @@ export function createOffsets(timeZone: string): OffsetAt {
 
   // Intl has no call that returns an offset, so format the instant and parse the string.
   const format = getZoneFormat(timeZone);
-  return (seconds) => {
-    const formatted = format.format(seconds * 1_000);
-    const [, sign, hours = 0, minutes = 0, rest = 0] = FORMATTED_OFFSET.exec(formatted)!;
-    const offset = 3_600 * Number(hours) + 60 * Number(minutes) + Number(rest);
-    // `-offset` would turn 0 into -0.
-    return sign === "+" ? offset : 0 - offset;
-  };
+  return (seconds) => parseFormattedOffset(format.format(seconds * 1_000));
+}
+
+function parseFormattedOffset(formatted: string): number {
+  const [, sign, hours = 0, minutes = 0, seconds = 0] = FORMATTED_OFFSET.exec(formatted)!;
+  const offset = 3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
+  // Any other sign is a minus. `-offset` would turn 0 into -0.
+  return sign === "+" ? offset : 0 - offset;
 }
 
 /**

@@ -42,11 +42,11 @@ export function advanceConcurrency(state: State): void {
 
   if (isClockSteppedBack(state)) {
     permits.endBy(now + numbers[at + LONGEST_TTL]!);
-    settleEnds(state);
+    refreshSummary(state);
   }
   if (hasExpiredPermit(state)) {
     numbers[at + HELD]! -= permits.expire(now);
-    settleEnds(state);
+    refreshSummary(state);
   }
 }
 
@@ -59,8 +59,8 @@ function hasExpiredPermit({ numbers, at, now }: State): boolean {
   return now >= numbers[at + FIRST_EXPIRY]!;
 }
 
-/** Updates the summary after permits were removed or their expiries changed. HELD must be up to date. */
-function settleEnds(state: State): void {
+/** Updates the summary after permits were removed or their expiries changed. The caller has updated HELD. */
+function refreshSummary(state: State): void {
   const { numbers, at } = state;
   const permits = permitsOf(state);
   numbers[at + FIRST_EXPIRY] = permits.earliest();
@@ -80,6 +80,7 @@ export function waitConcurrency(limit: ConcurrencyLimit, state: State, cost: num
   const missing = numbers[at + HELD]! + cost - limit.limit;
   if (missing <= 0) return 0;
 
+  // Every permit has at least one unit, so the first expiry frees a single one.
   const freeAt = missing === 1 ? numbers[at + FIRST_EXPIRY]! : permits.endOf(missing);
   return freeAt - now;
 }
@@ -111,7 +112,7 @@ export function releaseConcurrency(state: State, id: string): boolean {
   if (units === 0) return false;
 
   numbers[at + HELD]! -= units;
-  settleEnds(state);
+  refreshSummary(state);
   return true;
 }
 
@@ -122,7 +123,7 @@ export function extendConcurrency(limit: LimitBase, state: State, id: string): b
   if (!isHeld) return false;
 
   numbers[at + LONGEST_TTL] = Math.max(numbers[at + LONGEST_TTL]!, limit.windowUs);
-  settleEnds(state);
+  refreshSummary(state);
   return true;
 }
 
@@ -131,7 +132,7 @@ export function resetAfterConcurrency({ numbers, at, now }: State): number {
   return numbers[at + HELD]! > 0 ? numbers[at + LAST_EXPIRY]! - now : 0;
 }
 
-/** Returns the permits for a peek, which must change nothing: a copy, if advanceConcurrency() could change them. */
+/** Returns the permits for a dry run, which must change nothing: a copy, if advanceConcurrency() could change them. */
 export function viewOfPermits(state: State): Permits {
   const permits = permitsOf(state);
   return hasExpiredPermit(state) || isClockSteppedBack(state) ? permits.copy() : permits;
@@ -140,5 +141,5 @@ export function viewOfPermits(state: State): Permits {
 /** Moves all expiries along with a change of the wall clock by `us`, so that the remaining ttls stay the same. */
 export function followClockConcurrency(state: State, us: number): void {
   permitsOf(state).followClock(us);
-  settleEnds(state);
+  refreshSummary(state);
 }

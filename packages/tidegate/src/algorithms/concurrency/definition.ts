@@ -14,6 +14,12 @@ export interface ConcurrencyOptions<Unit extends string = string> extends NamedO
   readonly ttl: string;
 }
 
+/**
+ * The code of the algorithm. It is also the whole `rule`, which names the format of a stored state: each permit has its
+ * own expiry, so a new ttl needs no conversion.
+ */
+const CODE = "cc";
+
 export const CONCURRENCY = defineAlgorithm({
   holdsPermits: true,
   options: {
@@ -25,24 +31,24 @@ export const CONCURRENCY = defineAlgorithm({
     name: NAME_OR_ID,
     unit: NAME,
   },
-  compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
-    // The rule names the format of a stored state. Each permit has its own expiry, so a new ttl needs no conversion.
+  compile({ limit, ttl: ttlUs, name }): ConcurrencyLimit {
     return {
       algorithm: "concurrency",
       limit,
-      windowUs,
+      // Every algorithm keeps its one duration in this field.
+      windowUs: ttlUs,
       soft: false,
       name,
-      rule: "cc",
+      rule: CODE,
       width: CONCURRENCY_WIDTH,
     };
   },
   // The ttl is not in the rule, so it is stored beside it.
-  encode: ({ windowUs }) => [windowUs],
+  encode: ({ windowUs: ttlUs }) => [ttlUs],
   decode(common, _rule, [ttl]): ConcurrencyLimit {
     return this.compile({ ...common, ttl: Number(ttl) }, {});
   },
-  toLua: ({ limit, windowUs }) => ["cc", limit, windowUs],
+  toLua: ({ limit, windowUs: ttlUs }) => [CODE, limit, ttlUs],
 });
 
 export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {

@@ -17,6 +17,11 @@ export interface FixedWindowOptions<Unit extends string = string> extends Window
 
 const STARTS = ["clock", "first-request"] as const;
 
+// A `rule` names the format of a stored state: "fw,60000000" is the code of the algorithm, and the window in
+// microseconds. Windows that start with the first request have a third field, which the Lua twin receives as well.
+const CODE = "fw";
+const ON_REQUEST = 1;
+
 export const FIXED_WINDOW = defineAlgorithm({
   additive: true,
   options: {
@@ -29,27 +34,26 @@ export const FIXED_WINDOW = defineAlgorithm({
     },
   },
   compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
-    // The rule names the format of a stored state. A third field marks windows that start with the first request.
-    const rule = start === "first-request" ? `fw,${windowUs},1` : `fw,${windowUs}`;
+    const fields = start === "first-request" ? [CODE, windowUs, ON_REQUEST] : [CODE, windowUs];
     return {
       algorithm: "fixed-window",
       limit,
       windowUs,
       soft,
       name,
-      rule,
+      rule: fields.join(","),
       width: FIXED_WINDOW_WIDTH,
       start,
     };
   },
   decode(common, rule): FixedWindowLimit {
-    const [, window, onRequest] = rule.split(",");
+    const [, windowUs, onRequest] = rule.split(",");
     const start = onRequest ? "first-request" : "clock";
-    return this.compile({ ...common, window: Number(window), start }, {});
+    return this.compile({ ...common, window: Number(windowUs), start }, {});
   },
   toLua({ limit, windowUs, start }) {
-    const onRequest = start === "first-request" ? 1 : false;
-    return ["fw", limit, windowUs, onRequest];
+    const onRequest = start === "first-request" ? ON_REQUEST : false;
+    return [CODE, limit, windowUs, onRequest];
   },
 });
 

@@ -39,7 +39,7 @@ export const LEAKY_BUCKET = defineAlgorithm({
     const bucket = bucketOf({ capacity: queue + 1, ...rate, name });
     validateBucket(bucket, { field: "rate", rate: written.rate, size: `a queue of ${queue}` });
 
-    // The rule of a stored state begins with the code of its algorithm.
+    // A `rule` names the format of a stored state, and begins with a code: "tb" for a token bucket, "lb" for this one.
     const rule = bucket.rule.replace("tb", "lb");
     return { algorithm: "leaky-bucket", ...bucket, rule };
   },

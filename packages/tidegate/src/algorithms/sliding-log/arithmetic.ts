@@ -44,7 +44,8 @@ export function advanceSlidingLog(limit: SlidingLogLimit, state: State): void {
 
   // An entry more than a window ahead means that the clock was stepped back. To bound the lockout, all entries become
   // one at `now`.
-  if (numbers[at + NEWEST]! - now > limit.windowUs) {
+  const isClockSteppedBack = numbers[at + NEWEST]! - now > limit.windowUs;
+  if (isClockSteppedBack) {
     log.clear();
     log.push(now, numbers[at + UNITS]!);
   }
@@ -53,11 +54,11 @@ export function advanceSlidingLog(limit: SlidingLogLimit, state: State): void {
     numbers[at + UNITS]! -= log.unitsAt(0);
     log.dropOldest();
   }
-  updateEnds(state);
+  refreshSummaryTimes(state);
 }
 
 /** Copies the times of the newest and the oldest entry to the summary. */
-function updateEnds(state: State): void {
+function refreshSummaryTimes(state: State): void {
   const { numbers, at } = state;
   const log = logOf(state);
   numbers[at + NEWEST] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
@@ -98,13 +99,13 @@ export function takeSlidingLog(state: State, cost: number, takenAt = state.now):
   }
 
   numbers[at + UNITS]! += cost;
-  updateEnds(state);
+  refreshSummaryTimes(state);
 }
 
 /**
- * Takes `units` even if they are not available. Allowed requests make at most `limit` entries, but charges could add
- * any number. So once a log has more, charges share entries. They leave the entries of allowed requests as they are,
- * because a refund finds its entry by the time.
+ * A charge takes `units` even if they are not available. Allowed requests make at most `limit` entries, but charges
+ * could add any number. So once a log has more, which are called "extra", charges share entries. They leave the entries
+ * of allowed requests as they are, because a refund finds its entry by the time.
  */
 export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
   const charged = Math.min(units, MAX_COUNT - loggedUnitsOf(state));
@@ -145,13 +146,13 @@ function addToExtraEntry(state: State, units: number): void {
 export function giveSlidingLog(state: State, units: number, takenAt: number): void {
   const { numbers, at } = state;
   const log = logOf(state);
-  const isAnyEntry = takenAt === Number.POSITIVE_INFINITY;
+  const givesLastUnits = takenAt === Number.POSITIVE_INFINITY;
 
   let left = units;
   for (let index = log.size - 1; index >= 0 && left > 0; index -= 1) {
     const time = log.timeAt(index);
-    if (!isAnyEntry && time < takenAt) break;
-    if (!isAnyEntry && time !== takenAt) continue;
+    if (!givesLastUnits && time < takenAt) break;
+    if (!givesLastUnits && time !== takenAt) continue;
 
     const logged = log.unitsAt(index);
     const given = Math.min(left, logged);
@@ -163,7 +164,7 @@ export function giveSlidingLog(state: State, units: number, takenAt: number): vo
       log.drop(index);
     }
   }
-  updateEnds(state);
+  refreshSummaryTimes(state);
 }
 
 /** Returns the microseconds until the log is empty. */
@@ -190,7 +191,7 @@ export function lastingSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: 
 /** Moves all entries along with a change of the wall clock by `us`, so that each lasts for one window. */
 export function followClockSlidingLog(state: State, us: number): void {
   logOf(state).followClock(us);
-  updateEnds(state);
+  refreshSummaryTimes(state);
 }
 
 /** Returns the entries, the oldest first. */

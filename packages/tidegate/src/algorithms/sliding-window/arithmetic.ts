@@ -6,8 +6,7 @@
 //
 // The estimate errs in both directions:
 // - It can allow too much. An aligned window allows at most the limit L, but a burst at the end of a window and another
-//   a window later get 2 L - 1. In general, a span of one window's length allows at most L + A - ceil(P (1 - f)), if it
-//   begins at the fraction f of a window with P units, A of them within the span.
+//   a window later get 2 L - 1.
 // - It can deny for up to one window longer than a log would, because a burst at the start of a window fades only
 //   during the next one. A key that sends requests all the time gets L minus one cost per window.
 //
@@ -103,7 +102,10 @@ function weigh(limit: SlidingWindowLimit, previous: number, leftUs: number): num
   return Math.min(Math.ceil((previous * leftUs) / limit.windowUs), previous);
 }
 
-/** The inverse of weigh(): returns the largest `leftUs` at which `previous` counts as at most `spare` units. */
+/**
+ * The inverse of weigh(): returns how many microseconds are left of the current window when `previous` has faded to
+ * `spare` units. With 80 units in the previous minute and 20 to spare, that is 15 s.
+ */
 function leftFor(limit: SlidingWindowLimit, previous: number, spare: number): number {
   if (previous <= spare) return limit.windowUs;
 

@@ -3,6 +3,8 @@
 //
 // Reservations that end at about the same time share one hold, so a key needs no list of them. Example: with a ttl of a
 // minute, all reservations that end between 12:00 and 12:01 share the hold that lasts until 12:01.
+//
+// A "period" is one window of a fixed or calendar limit. Its count starts at 0, so it has no units held from before.
 
 import { type CompiledLimit, isPermits } from "../dispatch.ts";
 import { startOfCount } from "../window-count.ts";
@@ -10,7 +12,6 @@ import { mapLimits, type State } from "./state.ts";
 
 /** The units of all reservations that share a hold. Instants are in microseconds. */
 export interface KeyHold {
-  /** The number of units. */
   readonly held: number;
   /** The start of the period in which they were taken, from latestStart(). Holds of different periods stay apart. */
   readonly at: number;
@@ -22,8 +23,9 @@ export interface KeyHold {
 export interface HoldChange extends Pick<KeyHold, "at"> {
   /** The units to add to the hold: the cost of the reservation if it joins, and the negated cost if it leaves. */
   readonly held: number;
-  /** The end of the reservation, and its length. Its hold lasts until the next multiple of that length. */
+  /** The instant at which the reservation ends. */
   readonly ends: number;
+  /** Its length. Its hold lasts until `ends`, rounded up to a multiple of this. */
   readonly ttlUs: number;
 }
 
@@ -35,23 +37,23 @@ export const HELD_RETRY_US = 1_000_000;
 
 /** Returns the holds of a key after a change, without those that have expired. */
 export function changeHolds(holds: readonly KeyHold[], change: HoldChange, now: number): KeyHold[] {
-  const { at } = change;
+  const periodStart = change.at;
   const until = roundUp(change.ends, change.ttlUs);
 
   // Take out the reservation's own hold, and put it back with its new total.
   const changed: KeyHold[] = [];
-  let total = change.held;
+  let heldUnits = change.held;
   for (const hold of holds) {
-    const isOwnHold = hold.at === at && hold.until === until;
+    const isOwnHold = hold.at === periodStart && hold.until === until;
     if (isOwnHold) {
-      total += hold.held;
+      heldUnits += hold.held;
     } else if (hold.until > now) {
       changed.push(hold);
     }
   }
 
-  if (total > 0 && changed.length < MAX_HOLDS) {
-    changed.push({ held: total, at, until });
+  if (heldUnits > 0 && changed.length < MAX_HOLDS) {
+    changed.push({ held: heldUnits, at: periodStart, until });
   }
   return changed;
 }

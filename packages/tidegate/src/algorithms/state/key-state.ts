@@ -69,7 +69,7 @@ export function chargeTo(limits: readonly CompiledLimit[], keyState: State, unit
   });
 }
 
-/** A soft limit allows any cost, but a soft bucket gives no more units than it has left. */
+/** A soft limit flags an excess instead of denying it. It counts any cost, but a soft bucket stops when it is empty. */
 export function unitsToTake(limit: CompiledLimit, state: State, units: number): number {
   return limit.soft && isBucket(limit) ? Math.min(units, remainingOf(limit, state)) : units;
 }
@@ -80,7 +80,9 @@ export function findPermit(
   keyState: State,
   id: string,
 ): PermitHeld | undefined {
-  const found = mapPermits(limits, keyState, (_limit, state) => permitsOf(state).find(id));
+  const found = mapConcurrencyLimits(limits, keyState, (_limit, state) =>
+    permitsOf(state).find(id),
+  );
   const held = found.filter((permit) => permit !== undefined);
   return held.sort((a, b) => a.expiresAt - b.expiresAt)[0];
 }
@@ -92,9 +94,13 @@ export function releasePermit(
   id: string,
 ): boolean {
   const release = (_: CompiledLimit, state: State) => releaseConcurrency(state, id);
-  const released = mapPermits(limits, keyState, release);
+  const released = mapConcurrencyLimits(limits, keyState, release);
+
+  // The inactive counts are the states of the key's former limits.
   for (const count of metadataOf(keyState).inactive) {
-    released.push(...mapPermits([count.limit], stateOfCount(count, keyState.now), release));
+    released.push(
+      ...mapConcurrencyLimits([count.limit], stateOfCount(count, keyState.now), release),
+    );
   }
   return released.includes(true);
 }
@@ -106,11 +112,11 @@ export function extendPermit(
   id: string,
 ): boolean {
   const extend = (limit: CompiledLimit, state: State) => extendConcurrency(limit, state, id);
-  return mapPermits(limits, keyState, extend).includes(true);
+  return mapConcurrencyLimits(limits, keyState, extend).includes(true);
 }
 
 /** Advances and visits the concurrency limits of a key. The result is undefined for its other limits. */
-function mapPermits<Result>(
+function mapConcurrencyLimits<Result>(
   limits: readonly CompiledLimit[],
   keyState: State,
   visit: (limit: CompiledLimit, state: State) => Result,

@@ -1,7 +1,7 @@
 // The metadata of a key: the parts of its state that most keys do not have. Lua twin: lua/metadata.lua.
 // - Its block, during which all its requests are denied.
-// - The plan or limits that its last charge has chosen.
-// - Its inactive counts: those of limits that no longer apply. They are kept in case the change is undone.
+// - The plan or limits under which units were last taken from it.
+// - Its inactive counts: its states under limits that no longer apply. They are kept in case those limits come back.
 
 import { keptForPrevious } from "../calendar-window/arithmetic.ts";
 import { type ClockStep, followClock } from "../clock-step.ts";
@@ -41,6 +41,8 @@ export interface MergedCount {
   readonly until: number;
 }
 
+/** The `now` of a state whose present time does not matter. */
+const EPOCH = 0;
 /** In place of an instant, if there is no block or no count. */
 const NO_INSTANT = 0;
 const NO_BLOCK = { blockedUntil: NO_INSTANT, blockUs: 0 };
@@ -70,10 +72,10 @@ export function blockedFor(keyState: State): number {
 
 /** Returns the metadata without an expired block or expired counts; the same object if nothing has changed. */
 export function advanceMetadata(metadata: KeyMetadata, now: number): KeyMetadata {
-  return advanceBlock(advanceInactive(metadata, now), now);
+  return advanceBlock(withoutExpiredCounts(metadata, now), now);
 }
 
-function advanceInactive(metadata: KeyMetadata, now: number): KeyMetadata {
+function withoutExpiredCounts(metadata: KeyMetadata, now: number): KeyMetadata {
   return hasPassed(metadata.inactiveUntil, now) ? { ...metadata, ...NO_COUNTS } : metadata;
 }
 
@@ -93,24 +95,24 @@ function hasPassed(instant: number, now: number): boolean {
 export function followClockMetadata(metadata: KeyMetadata, step: ClockStep): KeyMetadata {
   const { blockedUntil, inactive, merged, inactiveUntil } = metadata;
   for (const count of inactive) {
-    followClock(count.limit, stateOfCount(count, 0), step);
+    followClock(count.limit, stateOfCount(count, EPOCH), step);
   }
 
   // Some of the counts may be windows, which keep to the wall clock. So their end must not move back.
   const forwardUs = Math.max(step.us, 0);
   return {
     ...metadata,
-    blockedUntil: shift(blockedUntil, step.us),
+    blockedUntil: shiftInstant(blockedUntil, step.us),
     merged: {
       units: merged.units,
-      from: shift(merged.from, forwardUs),
-      until: shift(merged.until, forwardUs),
+      from: shiftInstant(merged.from, forwardUs),
+      until: shiftInstant(merged.until, forwardUs),
     },
-    inactiveUntil: shift(inactiveUntil, forwardUs),
+    inactiveUntil: shiftInstant(inactiveUntil, forwardUs),
   };
 }
 
-function shift(instant: number, us: number): number {
+function shiftInstant(instant: number, us: number): number {
   return instant === NO_INSTANT ? NO_INSTANT : instant + us;
 }
 
@@ -137,8 +139,8 @@ export function stateOfCount({ numbers, entries }: LimitCount, now: number): Sta
 
 /** Returns the instant from which a count is as if never used. */
 export function endOf(count: LimitCount): number {
-  // Seen from the time 0, the duration until the end is the instant of the end.
-  const state = stateOfCount(count, 0);
+  // Seen from the epoch, the duration until the end is the instant of the end.
+  const state = stateOfCount(count, EPOCH);
   return Math.max(resetAfterUs(count.limit, state), keptForPrevious(count.limit, state));
 }
 

@@ -26,7 +26,7 @@ export class Permits {
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
    * the list or, after ttls have become shorter, before all permits with longer ones.
    */
-  #recent: LinkedPermit | undefined;
+  #insertionHint: LinkedPermit | undefined;
 
   find(id: string): PermitHeld | undefined {
     return this.held.get(id);
@@ -119,25 +119,25 @@ export class Permits {
   /** Inserts a permit into the list, behind all that expire no later. */
   #link(permit: LinkedPermit): void {
     // From the last insertion, walk back over the permits that expire later...
-    let before = this.#recent;
-    while (before !== undefined && before.expiresAt > permit.expiresAt) {
-      before = before.before;
+    let earlier = this.#insertionHint;
+    while (earlier !== undefined && earlier.expiresAt > permit.expiresAt) {
+      earlier = earlier.before;
     }
 
     // ...or forward over those that do not.
-    let after = before === undefined ? this.list.first : before.after;
-    while (after !== undefined && after.expiresAt <= permit.expiresAt) {
-      before = after;
-      after = after.after;
+    let later = earlier === undefined ? this.list.first : earlier.after;
+    while (later !== undefined && later.expiresAt <= permit.expiresAt) {
+      earlier = later;
+      later = later.after;
     }
 
-    this.list.insertAfter(before, permit);
-    this.#recent = permit;
+    this.list.insertAfter(earlier, permit);
+    this.#insertionHint = permit;
   }
 
   #unlink(permit: LinkedPermit): void {
-    if (this.#recent === permit) {
-      this.#recent = permit.before ?? permit.after;
+    if (this.#insertionHint === permit) {
+      this.#insertionHint = permit.before ?? permit.after;
     }
     this.list.remove(permit);
   }

@@ -8,6 +8,8 @@
 //   sliding log    the time of the entry, without the steps of the wall clock that the log has followed
 //   leaky bucket   the instant at which the queue is empty again
 //   token bucket   the instant at which the bucket is full again, as a "position" that refunds do not move (refunds.ts)
+//
+// A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
 
 import { movedMark } from "../calendar-window/arithmetic.ts";
 import { hasSamePace, keptCounts } from "../compare-limits.ts";
@@ -26,7 +28,7 @@ export interface Receipt {
   readonly units: readonly number[];
   /** By limit: the mark that identifies its units. */
   readonly marks: readonly number[];
-  /** Only if a reservation holds the units: the `at` of its KeyHold. */
+  /** Only if a reservation holds the units: the start of the period in which they were taken (KeyHold.at). */
   readonly holdAt?: number | undefined;
   /** Whether the units were taken in local memory while the store was down, so that they must go back there. */
   readonly isFallback?: boolean;
@@ -107,14 +109,15 @@ export function giveBack(
     }
 
     // If 3 units of a cost of 10 are given back, 7 stay taken. So a soft bucket that had only 8 gets 1 back.
-    const units = receipt.units[index]! - receipt.cost + returned.units;
+    const stillTaken = receipt.cost - returned.units;
+    const units = receipt.units[index]! - stillTaken;
     if (units <= 0) continue;
 
     const mark = receipt.marks[index]!;
     if (limit.algorithm !== "leaky-bucket") {
       giveByMark(limit, state, units, mark, refunds?.[index]);
     } else if (returned.isUndone) {
-      undoLastSlot(limit, state, units, mark);
+      giveIfLastInQueue(limit, state, units, mark);
     }
   }
 }
@@ -152,9 +155,9 @@ function giveByMark(
 }
 
 /** A leaky bucket takes units back only if no later request has received a delay that rests on them. */
-function undoLastSlot(limit: BucketLimit, state: State, units: number, mark: number): void {
-  const isLastSlot = hasUniqueMarks(limit) && mark === fullAtOf(state);
-  if (isLastSlot) giveTokenBucket(limit, state, units, mark);
+function giveIfLastInQueue(limit: BucketLimit, state: State, units: number, mark: number): void {
+  const isLastInQueue = hasUniqueMarks(limit) && mark === fullAtOf(state);
+  if (isLastInQueue) giveTokenBucket(limit, state, units, mark);
 }
 
 /** Gives the units at a position back to a token bucket, and records that those behind them return earlier. */
@@ -188,6 +191,7 @@ function refundLastUnits(
   addRefund(refunds, lastPosition - sizeUs, sizeUs, state.now);
 }
 
+/** Returns the position of the units taken last. */
 function lastPositionOf(state: State, refunds: Refunds): number {
   return positionOf(refunds, Math.max(fullAtOf(state), state.now));
 }
@@ -203,6 +207,7 @@ export function carryReceipt(
   { cost, units, marks }: Receipt,
   after: readonly CompiledLimit[],
 ): Receipt {
+  // By limit of `after`: the index in `before` whose count it keeps, or -1.
   const kept = keptCounts(before, after);
   return {
     cost,

@@ -7,9 +7,10 @@
 // gives its units back at once, those of B return by 5 s. A refund of B at 6 s must then free nothing: any units in use
 // belong to other requests.
 //
-// So a receipt holds a "position" instead of an instant: the instant plus the sizes of all refunds so far. Refunds do
-// not move positions. In the example, A's refund has the position 5 s and the size 5 s. B keeps the position 10 s, and
-// instantOf() subtracts the refunds before it, which gives 5 s. All numbers are microseconds.
+// So a receipt holds a "position" instead of an instant: the instant plus the sizes of all refunds so far. The "size"
+// of a refund is the time in which its units would have returned. Refunds do not move positions. In the example, A's
+// refund has the position 5 s and the size 5 s. B keeps the position 10 s, and instantOf() subtracts the refunds before
+// it, which gives 5 s. All numbers are microseconds.
 
 /** The refunds to one limit of a key. */
 export interface Refunds {
@@ -38,11 +39,11 @@ export function positionOf(refunds: Refunds, instant: number): number {
 
 /**
  * Call this after units were taken. It drops the positions of earlier refunds if they are out of date.
- * @param instant the time at which the bucket is full again.
+ * @param fullAt the instant at which the bucket is full again.
  * @returns the position for the receipt of these units.
  */
-export function recordTake(refunds: Refunds, instant: number): number {
-  const position = positionOf(refunds, instant);
+export function recordTake(refunds: Refunds, fullAt: number): number {
+  const position = positionOf(refunds, fullAt);
 
   // The newest units normally lie behind all refunds. If not, the clock was stepped back, the key was reset, or its
   // rate has changed. The old positions then mean nothing, and only the total is kept.

@@ -1,7 +1,7 @@
 // Turns the capacity and the rate of a bucket into the integers with which arithmetic.ts computes.
 //
 // Example: at 3/s, a unit returns every 333,333⅓ microseconds. A double cannot hold that exactly, so the bucket has
-// `wholeUs` 333,333 and `partUs` 1, which counts thirds because `units` is 3.
+// `wholeUs` 333,333 and `partUs` 1, which counts thirds of a microsecond because the rate has 3 `units`.
 
 import type { LimitBase } from "../limit-base.ts";
 
@@ -35,6 +35,9 @@ interface BucketSettings {
   readonly soft?: boolean;
 }
 
+/** The numbers in a key's state. arithmetic.ts has their layout. */
+const BUCKET_WIDTH = 2;
+
 /** The largest product that the arithmetic may form. The sum of two is still exact in a double. */
 export const MAX_EXACT = 2 ** 52;
 
@@ -51,11 +54,11 @@ export function bucketOf(settings: BucketSettings): BucketLimit {
   const units = settings.units / divisor;
   const periodUs = settings.periodUs / divisor;
 
-  // The refill time of one unit, and that of the whole bucket, each in whole microseconds and a fraction.
+  // The refill time of one unit, and that of the whole bucket, each in whole microseconds and a rest.
   const partUs = periodUs % units;
   const wholeUs = (periodUs - partUs) / units;
-  const fillPart = (capacity * partUs) % units;
-  const fillUs = capacity * wholeUs + (capacity * partUs - fillPart) / units;
+  const fillRest = (capacity * partUs) % units;
+  const fillUs = capacity * wholeUs + (capacity * partUs - fillRest) / units;
 
   const maxExactUnits = Math.min(
     Math.floor(MAX_EXACT / units),
@@ -64,15 +67,16 @@ export function bucketOf(settings: BucketSettings): BucketLimit {
   return {
     name: settings.name,
     limit: capacity,
-    windowUs: fillPart > 0 ? fillUs + 1 : fillUs,
+    windowUs: fillRest > 0 ? fillUs + 1 : fillUs,
     periodUs,
     units,
     wholeUs,
     partUs,
     unitsMax: Math.max(capacity, maxExactUnits),
     soft: settings.soft ?? false,
+    // The rule names the format of a stored state.
     rule: `tb,${periodUs},${units},${capacity}`,
-    width: 2,
+    width: BUCKET_WIDTH,
   };
 }
 

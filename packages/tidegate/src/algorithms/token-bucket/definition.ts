@@ -67,6 +67,10 @@ export function tokenBucket<Unit extends string = never>(
   return { algorithm: "token-bucket", ...options };
 }
 
+// The rest serves the leaky bucket too.
+
+const CODE_LENGTH = 2;
+
 /**
  * Returns `decode` and `toLua` for a token bucket or a leaky bucket. Both have a rule such as "tb,100000,1,50": the
  * code of the algorithm, the period in microseconds, the units per period, and the capacity.
@@ -80,25 +84,31 @@ export function bucketFormat<const Name extends string>(algorithm: Name) {
       return { algorithm, ...bucketOf({ capacity, ...rate, name, soft }), rule };
     },
     toLua({ rule, limit, periodUs, units }: BucketLimit) {
-      const code = rule.slice(0, 2);
+      const code = rule.slice(0, CODE_LENGTH);
       // Most rates have one unit per period. `false` stands for that, because Redis reads it faster than a number.
       return [code, limit, periodUs, units === 1 ? false : units];
     },
   };
 }
 
-/**
- * Rejects a bucket that takes more than 100 years to fill, or whose rate it cannot compute exactly. The second argument
- * is for the message: the option with the rate, its value as written, and the bucket's size in words.
- */
+/** The options of a bucket, as an error message shows them. */
+interface WrittenBucket {
+  /** The name of the option with the rate, and its value as written. */
+  readonly field: string;
+  readonly rate: unknown;
+  /** Such as "a capacity of 100". */
+  readonly size: string;
+}
+
+/** Rejects a bucket that takes more than 100 years to fill, or whose rate it cannot compute exactly. */
 export function validateBucket(
-  limit: BucketLimit,
-  { field, rate, size }: { field: string; rate: unknown; size: string },
+  { windowUs: fillUs, limit: capacity, units: unitsPerPeriod }: BucketLimit,
+  { field, rate, size }: WrittenBucket,
 ): void {
-  if (limit.windowUs > MAX_FILL_US) {
+  if (fillUs > MAX_FILL_US) {
     throw invalid({ path: [field], wrong: `must fill ${size} within 36500d`, got: show(rate) });
   }
-  if (limit.limit * limit.units > MAX_EXACT) {
+  if (capacity * unitsPerPeriod > MAX_EXACT) {
     const expected = `a rate that stays exact with ${size}`;
     throw optionError(field, expected, rate, "write one with fewer digits, or use a window");
   }

@@ -38,10 +38,10 @@ export type GrantName = Readonly<Record<"policy" | "key" | "id", string>>;
  * is kept for a week after its end.
  */
 const KEEP_ENDED_US = 7 * 86_400_000_000;
-/** Each key may need raised limits of its own. Beyond that number, the cache is cleared after this many stale ones. */
+/** A cache of raised limits needs at most one entry for each key with grants. With this many more, it is cleared. */
 const MAX_STALE_SETS = 10_000;
 /** Each call of set() sweeps this many keys. It adds at most one, so ended grants cannot pile up. */
-const SWEPT_KEYS = 2;
+const KEYS_PER_SWEEP = 2;
 
 const NO_GRANTS: ReadonlyMap<string, GrantEntry> = new Map();
 
@@ -54,17 +54,17 @@ export class GrantTable {
    * For each list of limits: its raised versions, by their extra units. Equal grants must share one result, because
    * cached denials compare limits by reference.
    */
-  readonly #raisedSetsOf = memoize((_set: LimitSet) => new Map<string, LimitSet>());
+  readonly #raisedSetsOf = memoize((_limits: LimitSet) => new Map<string, LimitSet>());
 
   /** Returns the grants of a key by their ids, including those that have ended lately. */
   of(policy: string, key: string): ReadonlyMap<string, GrantEntry> {
     if (!this.policies.has(policy)) return NO_GRANTS;
-    return this.#byKey.get(nameOfKey(policy, key)) ?? NO_GRANTS;
+    return this.#byKey.get(joinPolicyAndKey(policy, key)) ?? NO_GRANTS;
   }
 
   /** Adds or replaces a grant; undefined deletes it. */
   set({ policy, key, id }: GrantName, grant: Grant | undefined, nowUs: number): void {
-    const grants = getOrCreate(this.#byKey, nameOfKey(policy, key), () => new Map());
+    const grants = getOrCreate(this.#byKey, joinPolicyAndKey(policy, key), () => new Map());
     if (grant === undefined) {
       grants.delete(id);
     } else {
@@ -72,21 +72,21 @@ export class GrantTable {
     }
     this.policies.add(policy);
 
-    for (let count = 0; count < SWEPT_KEYS; count += 1) {
+    for (let count = 0; count < KEYS_PER_SWEEP; count += 1) {
       this.#sweepNextKey(nowUs);
     }
   }
 
   /** Returns the limits of a key, raised by its grants; `limits` itself if none applies now. */
   raise(limits: LimitSet, key: string, nowUs: number): LimitSet {
-    const extras = sumGrants(limits, this.of(limits.base.name, key), nowUs);
-    return extras === undefined ? limits : this.#getOrCreateRaised(limits, extras);
+    const extraUnits = sumGrants(limits, this.of(limits.base.name, key), nowUs);
+    return extraUnits === undefined ? limits : this.#getOrCreateRaised(limits, extraUnits);
   }
 
-  #getOrCreateRaised(limits: LimitSet, extras: readonly number[]): LimitSet {
-    const byExtras = this.#raisedSetsOf(limits);
-    if (byExtras.size > this.#byKey.size + MAX_STALE_SETS) byExtras.clear();
-    return getOrCreate(byExtras, extras.join(), () => addUnits(limits, extras));
+  #getOrCreateRaised(limits: LimitSet, extraUnits: readonly number[]): LimitSet {
+    const byExtraUnits = this.#raisedSetsOf(limits);
+    if (byExtraUnits.size > this.#byKey.size + MAX_STALE_SETS) byExtraUnits.clear();
+    return getOrCreate(byExtraUnits, extraUnits.join(), () => addUnits(limits, extraUnits));
   }
 
   /** Deletes the long-ended grants of one key. The keys take turns. */
@@ -94,39 +94,42 @@ export class GrantTable {
     const next = this.#byKey.nextInTurn();
     if (next === undefined) return;
 
-    const [name, grants] = next;
+    const [policyAndKey, grants] = next;
     for (const [id, { periodEndUs }] of grants) {
       if (periodEndUs + KEEP_ENDED_US < nowUs) grants.delete(id);
     }
-    if (grants.size === 0) this.#byKey.delete(name);
+    if (grants.size === 0) this.#byKey.delete(policyAndKey);
   }
 }
 
-function nameOfKey(policy: string, key: string): string {
+function joinPolicyAndKey(policy: string, key: string): string {
   return `${policy}:${countedKey(key)}`;
 }
 
 /** Returns the extra units by limit. For speed, it returns undefined instead of an array if no grant applies. */
 function sumGrants(
-  set: LimitSet,
+  limitSet: LimitSet,
   grants: ReadonlyMap<string, GrantEntry>,
   nowUs: number,
 ): number[] | undefined {
-  let extras: number[] | undefined;
+  let extraUnits: number[] | undefined;
   for (const grant of grants.values()) {
-    const index = findRaised(set, grant, nowUs);
+    const index = findRaised(limitSet, grant, nowUs);
     if (index < 0) continue;
 
-    extras ??= set.limits.map(() => 0);
-    extras[index]! += grant.units;
+    extraUnits ??= limitSet.limits.map(() => 0);
+    extraUnits[index]! += grant.units;
   }
-  return extras;
+  return extraUnits;
 }
 
-function addUnits(set: LimitSet, extras: readonly number[]): LimitSet {
-  const limits = set.limits.map((limit, index) => {
-    const extra = extras[index];
+function addUnits(limitSet: LimitSet, extraUnits: readonly number[]): LimitSet {
+  const limits = limitSet.limits.map((limit, index) => {
+    const extra = extraUnits[index];
     return extra ? { ...limit, limit: Math.min(limit.limit + extra, MAX_UNITS) } : limit;
   });
-  return { ...createLimitSet(set, { limits, names: set.names }), withoutGrants: set };
+  return {
+    ...createLimitSet(limitSet, { limits, names: limitSet.names }),
+    withoutGrants: limitSet,
+  };
 }

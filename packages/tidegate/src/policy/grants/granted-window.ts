@@ -48,23 +48,23 @@ export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): num
   const hasExpired = nowUs >= grant.periodEndUs;
   if (grant.isUndone || hasExpired) return -1;
 
-  const window = cachedWindowIn(set)(grant);
+  const window = windowFinderOf(set)(grant);
   if (window === null || !appliesNow(grant, window, nowUs)) return -1;
   return set.limits.indexOf(window);
 }
 
 /** Each check of a key looks up all its grants, so the search is cached. memoize() cannot store undefined. */
-const cachedWindowIn = memoize((set: LimitSet) =>
+const windowFinderOf = memoize((set: LimitSet) =>
   memoize((grant: Grant) => findGrantedWindow(set, grant) ?? null),
 );
 
 /** A grant applies in the period of `window` that contains its time. */
 function appliesNow(grant: GrantEntry, window: CalendarLimit, nowUs: number): boolean {
-  const current = window.calendar.boundariesAround(nowUs);
-  const isForEarlierPeriod = grant.atUs < current[WINDOW_START]!;
+  const boundaries = window.calendar.boundariesAround(nowUs);
+  const isForEarlierPeriod = grant.atUs < boundaries[WINDOW_START]!;
   if (isForEarlierPeriod) return hasBillingDayMoved(grant, window, nowUs);
 
-  const isForLaterPeriod = grant.atUs >= current[WINDOW_END]!;
+  const isForLaterPeriod = grant.atUs >= boundaries[WINDOW_END]!;
   return !isForLaterPeriod;
 }
 
@@ -88,8 +88,8 @@ export function findGrantedWindow(
   const windows = windowsOf(set).filter(({ unit = "" }) => unit === grantedUnit);
   const after = windows.map(idPairOf).map(readIdPair);
 
-  // Paid units must not get lost, so a doubtful match counts. But requests may bring rules of their own with different
-  // names, side by side, and each of them would then hand out the grant.
+  // Paid units must not get lost, so a doubtful match counts. The exception is a window that a request has brought and
+  // that the policy does not have. Requests may bring many of those side by side, and each would hand out the grant.
   const isLenient = !windows.some(({ isOwnRule }) => isOwnRule);
   const same = findSameLimit(grantedId, { before, after, isLenient });
   return windows.find(({ id }) => id === same?.id);

@@ -38,33 +38,35 @@ interface Replacements {
   readonly items: readonly Replacement[];
   /** Their path, for errors. */
   readonly field: FieldName;
-  /** The policy's own limits. */
-  readonly standard: LimitSet;
+  /** The policy's own limits, as opposed to those of a plan. */
+  readonly policyLimits: LimitSet;
 }
 
 /**
- * @param standard the policy's own limits.
  * @throws TidegateError INVALID_OPTION if the plan or the limits do not fit the policy.
  */
 export function compileOverride(
   field: FieldName,
   { plan, limits, only }: OverrideOptions,
-  standard: LimitSet,
+  policyLimits: LimitSet,
   plans: Plans,
 ): OverrideLimits {
-  const ofPlan =
+  const planLimits =
     plan === undefined ? undefined : findPlan(plans, pathOf(field, "plan"), plan).assigned;
-  if (limits === undefined) return forEveryRequest(ofPlan ?? standard);
+  if (limits === undefined) return forEveryRequest(planLimits ?? policyLimits);
 
   const limitsField = pathOf(field, "limits");
+  // With `only`, they do replace the whole list.
   if (only) {
     return forEveryRequest(
-      createLimitSet(standard, readLimits(standard.base.name, limitsField, limits)),
+      createLimitSet(policyLimits, readLimits(policyLimits.base.name, limitsField, limits)),
     );
   }
 
-  const replacements = readReplacements(limitsField, limits, standard);
-  return ofPlan === undefined ? overAnyChoice(replacements, plans) : overPlan(replacements, ofPlan);
+  const replacements = readReplacements(limitsField, limits, policyLimits);
+  return planLimits === undefined
+    ? replaceInChosenLimits(replacements, plans)
+    : replaceInPlan(replacements, planLimits);
 }
 
 function forEveryRequest(limits: LimitSet): OverrideLimits {
@@ -74,44 +76,47 @@ function forEveryRequest(limits: LimitSet): OverrideLimits {
 function readReplacements(
   field: FieldName,
   limits: readonly Limit[],
-  standard: LimitSet,
+  policyLimits: LimitSet,
 ): Replacements {
-  const compiled = readLimits(standard.base.name, field, limits).limits;
+  const compiled = readLimits(policyLimits.base.name, field, limits).limits;
 
   // The caller may change its list later, so keep a copy.
   const source = limits.map((limit) => ({ ...limit }));
   const items = source
     .flatMap(validateLimit)
     .map((written, index) => ({ written, compiled: compiled[index]! }));
-  return { source, items, field, standard };
+  return { source, items, field, policyLimits };
 }
 
 /** The plan of an override wins over the choice of a request, so all requests get the same limits. */
-function overPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
+function replaceInPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
   const limits = applyTo(plan, replacements);
-  return { ...forEveryRequest(limits), ...relateTo([plan], replacements) };
+  return { ...forEveryRequest(limits), ...describeCounterparts([plan], replacements) };
 }
 
 /** Without a plan, an override applies to the limits that each request chooses. */
-function overAnyChoice(replacements: Replacements, plans: Plans): OverrideLimits {
+function replaceInChosenLimits(replacements: Replacements, plans: Plans): OverrideLimits {
   // If a plan would get too many limits, throw now instead of at its first request.
-  const sets = limitSetsOf(replacements.standard, plans);
+  const sets = limitSetsOf(replacements.policyLimits, plans);
   for (const set of sets) {
     const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
-    if (mayExceed) validateCount(replacements.field, replaceLimits(set, replacements));
+    if (mayExceed) rejectTooMany(replacements.field, replaceLimits(set, replacements));
   }
 
-  const limits = applyTo(replacements.standard, replacements);
+  const limits = applyTo(replacements.policyLimits, replacements);
   const applyToChosen = memoize((chosen: LimitSet) => applyTo(chosen, replacements));
   return {
     limits,
-    over: (chosen) => (chosen.choice === "" ? limits : applyToChosen(chosen)),
-    ...relateTo(sets, replacements),
+    over(chosen) {
+      const isChosenByRequest = chosen.choice !== "";
+      return isChosenByRequest ? applyToChosen(chosen) : limits;
+    },
+    ...describeCounterparts(sets, replacements),
   };
 }
 
-/** Finds the limits of these sets to which the replacements refer. */
-function relateTo(
+/** Returns the two members of OverrideLimits that tell which limits of these sets the replacements refer to. */
+function describeCounterparts(
   sets: readonly LimitSet[],
   { source, items }: Replacements,
 ): Required<Pick<OverrideLimits, "replaced" | "pin">> {
@@ -119,7 +124,8 @@ function relateTo(
     .filter(({ compiled }) => sets.some((set) => findCounterpart(set.limits, compiled) >= 0))
     .map(({ compiled }) => compiled.id);
 
-  // Only a new override is pinned, and that may throw, so it is done on demand. Equal overrides share the result.
+  // To "pin" a limit is to name it after its counterpart. Only a new override needs that, and it may throw, so it is
+  // done on demand. Equal overrides share the result.
   let pinned: PinnedLimits | undefined;
   function pin(field: FieldName): PinnedLimits {
     pinned ??= pinLimits(pathOf(field, "limits"), source, sets);
@@ -134,20 +140,21 @@ function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
   const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
   if (isUnchanged) return set;
 
-  validateCount(replacements.field, inForce);
+  rejectTooMany(replacements.field, inForce);
   return createLimitSet(set, inForce);
 }
 
-function validateCount(field: FieldName, { limits }: NamedLimits): void {
+function rejectTooMany(field: FieldName, { limits }: NamedLimits): void {
   if (limits.length <= MAX_LIMITS) return;
 
   const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
   throw optionError(field, expected, limits.length, "set only: true, or replace some by name");
 }
 
-function replaceLimits(set: LimitSet, { items, standard }: Replacements): NamedLimits {
-  const policy = { name: standard.base.name, limits: standard.limits };
-  const target = { limits: set.limits, inPlaceOf: isListChoice(set.choice) ? policy : undefined };
+function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): NamedLimits {
+  const policy = { name: policyLimits.base.name, limits: policyLimits.limits };
+  const isBroughtByRequest = isListChoice(set.choice);
+  const target = { limits: set.limits, inPlaceOf: isBroughtByRequest ? policy : undefined };
 
   const limits = [...set.limits];
   const names = [...set.names];

@@ -2,8 +2,8 @@
 // changes that id, they must follow it. Example: an override raises "/month", and then that limit gets the name
 // "quota". From then on, the override must replace "quota".
 //
-// They are saved with the ids that their policy had, so a node that starts later finds the same limit as one that saw
-// the change. See docs/design/changed-limits.md.
+// Overrides are saved with the ids that their policy had, so a node that starts later finds the same limit as one that
+// saw the change. See docs/design/changed-limits.md.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { readLimitId, unnamedId, validateLimit } from "../../algorithms/limits.ts";
@@ -15,33 +15,49 @@ import {
 } from "../../algorithms/same-limit.ts";
 import type { OverrideOptions, PolicyOptions } from "../policy-options.ts";
 
-/** The ids of the limits in one version of a policy, by plan. The key "" stands for the policy's own limits. */
+/**
+ * The ids of the limits in one version of a policy, by plan. The key "" stands for the policy's own limits. Each limit
+ * has a pair: its id, and the id that it would have without a name. Example: `{ "": [["quota", "/month"]] }`.
+ */
 export type PolicyIds = Readonly<Record<string, readonly IdPair[]>>;
 
 export function readPolicyIds({ limits, plans }: PolicyOptions): PolicyIds {
   const lists = Object.entries({ "": limits, ...plans });
-  return Object.fromEntries(lists.map(([plan, list]) => [plan, readIds(list)]));
+  return Object.fromEntries(lists.map(([plan, list]) => [plan, readIdPairs(list)]));
 }
 
-function readIds(limits: readonly Limit[]): IdPair[] {
+function readIdPairs(limits: readonly Limit[]): IdPair[] {
   return limits.flatMap(validateLimit).map((limit) => [readLimitId(limit), unnamedId(limit)]);
 }
 
-/** Returns an override whose limits have their present ids as names. Their numbers and periods stay. */
+/**
+ * Returns an override whose limits have their present ids as names. Their numbers and periods stay. If no id has
+ * changed, it returns `override` itself.
+ */
 export function followLimits(
   override: OverrideOptions,
-  before: PolicyIds,
-  after: PolicyIds,
+  oldIds: PolicyIds,
+  newIds: PolicyIds,
 ): OverrideOptions {
-  const replacesSingleLimits = override.limits !== undefined && !override.only;
-  if (!replacesSingleLimits || JSON.stringify(before) === JSON.stringify(after)) return override;
+  // With `only`, an override replaces the whole list, and so refers to no id.
+  const refersToIds = override.limits !== undefined && !override.only;
+  if (!refersToIds || hasSameIds(oldIds, newIds)) return override;
 
   const written = override.limits.flatMap(validateLimit);
+  const byPresentId = renameLimits(written, (id) => followId(id, oldIds, newIds, override.plan));
+  const isUnchanged = isSameList([...byPresentId.keys()], written.map(readLimitId));
+  return isUnchanged ? override : { ...override, limits: [...byPresentId.values()] };
+}
+
+/** Returns the limits by their present ids. If two arrive at one id, the one that had it all along wins. */
+function renameLimits(
+  limits: readonly Limit[],
+  presentIdsOf: (oldId: string) => string[],
+): Map<string, Limit> {
   const byPresentId = new Map<string, Limit>();
-  for (const limit of written) {
+  for (const limit of limits) {
     const oldId = readLimitId(limit);
-    for (const id of followId(oldId, before, after, override.plan)) {
-      // If two limits arrive at one id, the one that had it all along wins.
+    for (const id of presentIdsOf(oldId)) {
       if (id === oldId) {
         byPresentId.set(id, limit);
       } else if (!byPresentId.has(id)) {
@@ -49,9 +65,16 @@ export function followLimits(
       }
     }
   }
+  return byPresentId;
+}
 
-  const isUnchanged = [...byPresentId.keys()].join() === written.map(readLimitId).join();
-  return isUnchanged ? override : { ...override, limits: [...byPresentId.values()] };
+/** Ids are plain data, so their JSON can be compared. */
+function hasSameIds(a: PolicyIds, b: PolicyIds): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
+}
+
+function isSameList(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && a.every((id, index) => id === b[index]);
 }
 
 /**
@@ -60,13 +83,15 @@ export function followLimits(
  */
 export function followId(
   id: string,
-  before: PolicyIds,
-  after: PolicyIds,
+  oldIds: PolicyIds,
+  newIds: PolicyIds,
   onlyPlan?: string,
 ): string[] {
-  const changes = listChanges(before, after, onlyPlan);
+  const changes = changesByPlan(oldIds, newIds, onlyPlan);
   const presentIds = changes.flatMap((change) => findSameLimit(id, change)?.id ?? []);
-  const usable = presentIds.filter((present) => present === id || !isTaken(present, changes));
+  const usable = presentIds.filter(
+    (present) => present === id || !wasOneOfSeveral(present, changes),
+  );
   return usable.length > 0 ? [...new Set(usable)] : [id];
 }
 
@@ -75,17 +100,17 @@ export function followId(
  * an id. Example: the only limit of "free" changes from "/month" to "/1d", while "pro" has both. If an override of
  * "/month" followed it, it would begin to replace the daily limit of "pro".
  */
-function isTaken(id: string, changes: readonly ListChange[]): boolean {
+function wasOneOfSeveral(id: string, changes: readonly ListChange[]): boolean {
   return changes.some(({ before }) => before.length > 1 && before.some((limit) => limit.id === id));
 }
 
 /** Pairs the old and the new limits of each plan that both versions have. */
-function listChanges(before: PolicyIds, after: PolicyIds, onlyPlan?: string): ListChange[] {
-  const plans = onlyPlan === undefined ? Object.keys(before) : [onlyPlan];
+function changesByPlan(oldIds: PolicyIds, newIds: PolicyIds, onlyPlan?: string): ListChange[] {
+  const plans = onlyPlan === undefined ? Object.keys(oldIds) : [onlyPlan];
   return plans
-    .filter((plan) => Object.hasOwn(before, plan) && Object.hasOwn(after, plan))
+    .filter((plan) => Object.hasOwn(oldIds, plan) && Object.hasOwn(newIds, plan))
     .map((plan) => ({
-      before: before[plan]!.map(readIdPair),
-      after: after[plan]!.map(readIdPair),
+      before: oldIds[plan]!.map(readIdPair),
+      after: newIds[plan]!.map(readIdPair),
     }));
 }

@@ -14,7 +14,7 @@ import type { FieldName } from "../../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "../counted-key.ts";
 
 /** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
-const MAX_LENGTH = 1_024;
+const MAX_PATTERN_LENGTH = 1_024;
 
 interface Pattern<Entry> {
   readonly prefix: string;
@@ -81,6 +81,7 @@ export class KeyPatterns<Entry> {
   }
 
   #findPattern(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
+    // `accepts` may look up other keys, which overwrites the shared hashes. So each search after it hashes again.
     let match = this.#findFromShape(0, key);
     while (match !== undefined && accepts !== undefined && !accepts(match.entry)) {
       const shapeIndex = this.#indexOfShape(match.prefix.length, match.suffix.length);
@@ -171,8 +172,8 @@ interface EndHashes {
 }
 
 const sharedHashes: EndHashes = {
-  prefixes: new Int32Array(MAX_LENGTH + 1).fill(HASH_START),
-  suffixes: new Int32Array(MAX_LENGTH + 1).fill(HASH_START),
+  prefixes: new Int32Array(MAX_PATTERN_LENGTH + 1).fill(HASH_START),
+  suffixes: new Int32Array(MAX_PATTERN_LENGTH + 1).fill(HASH_START),
 };
 
 /** For speed, every call returns the same object. So the result is valid only until the next call. */
@@ -200,8 +201,8 @@ function hashFor({ prefixLength, suffixLength }: Shape<unknown>, ends: EndHashes
 
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */
 export function validatePattern(field: FieldName, pattern: unknown): void {
-  if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
-    throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);
+  if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_PATTERN_LENGTH) {
+    throw optionError(field, `a key or pattern of 1 to ${MAX_PATTERN_LENGTH} characters`, pattern);
   }
   if (pattern.indexOf("*") !== pattern.lastIndexOf("*")) {
     throw optionError(field, 'a key, or a pattern with one "*"', pattern);

@@ -31,6 +31,7 @@ export function readChain(
   key: string,
   overrides: readonly OverrideOptions[],
 ): TableEntry | undefined {
+  // Each entry points to its successor, so the chain is built from its end.
   let first: TableEntry | undefined;
   for (const override of overrides.toReversed()) {
     first = readEntry(effects, field, override, first);
@@ -60,6 +61,7 @@ function readEntry(
   options: OverrideOptions,
   next?: TableEntry,
 ): TableEntry {
+  // This checks all options, and returns the end.
   const untilUs = readOverride(field, options);
   const hasLimits = !options.blocked && !options.unlimited;
   const effect = hasLimits ? effects.getOrCompile(field, options) : undefined;

@@ -17,12 +17,13 @@ export interface SharedEffect extends OverrideLimits {
 /** Compiles the plan and limits of an override for its policy. Throws TidegateError INVALID_OPTION. */
 export type CompileOverride = (field: FieldName, override: OverrideOptions) => OverrideLimits;
 
+/** Maximum number of effects in the cache of recent ones. */
 const MAX_RECENT = 32;
 
 export class OverrideEffects {
   /**
-   * For each unit that an effect counts or has counted, by its suffix such as "/tokens": some limits of that unit. None
-   * is ever removed, because keys may still have counts in it.
+   * The units that effects count or have counted, by their suffix such as "/tokens". Each has the Policy of that unit
+   * from the effect held last. No unit is ever removed, because keys may still have counts in it.
    */
   readonly units = new Map<string, Policy>();
   /** The effects that have users, by their text. */
@@ -50,6 +51,7 @@ export class OverrideEffects {
     return effect;
   }
 
+  /** Adds a user to an effect, and records its units. */
   hold(effect: SharedEffect): void {
     effect.users += 1;
     this.#inUse.set(effect.text, effect);

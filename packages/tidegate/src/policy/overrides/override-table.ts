@@ -18,7 +18,7 @@ import { chainOf, currentOf, readChain, readPinned, type TableEntry } from "./ov
 import { type CompileOverride, OverrideEffects } from "./override-effects.ts";
 
 /** dropSomeEnded() sweeps this many keys. A call of set() adds at most one, so ended overrides cannot pile up. */
-const SWEPT_KEYS = 2;
+const KEYS_PER_SWEEP = 2;
 
 export class OverrideTable {
   /** Number of keys and patterns. Every check reads it, so it is a field for speed. Only this class writes it. */
@@ -34,7 +34,7 @@ export class OverrideTable {
   yields: ((pattern: string, key: string, nowUs: number) => boolean) | undefined;
 
   /** The first entry of each chain, by the canonical notation of its key or pattern. */
-  readonly #entries = new LargeMap<TableEntry>();
+  readonly #chains = new LargeMap<TableEntry>();
   /** The same entries, indexed to find the matches of a key. */
   readonly #patterns = new KeyPatterns<TableEntry>();
   readonly #effects: OverrideEffects;
@@ -57,8 +57,8 @@ export class OverrideTable {
   }
 
   /**
-   * A quick test for every check: if it is false, find() has no result now. For an override without an end, it neither
-   * reads the clock nor calls `yields`.
+   * A quick test, for every check, of whether find() may have a result now. If the best match has no end, the answer is
+   * true without reading the clock or calling `yields`.
    */
   mayApplyTo(key: string, clock: { now(): number }): boolean {
     const entry = this.#patterns.find(key);
@@ -77,15 +77,16 @@ export class OverrideTable {
    * @param chosen the limits of the request, or else of the policy.
    */
   allowsFrom(key: string, denying: TableEntry, cost: Cost, chosen: LimitSet): number {
-    let from = denying.untilUs;
-    while (from !== Number.POSITIVE_INFINITY) {
-      const next = this.find(key, from);
-      if (next === undefined) return couldAllow(chosen, cost) ? from : Number.POSITIVE_INFINITY;
+    let fromUs = denying.untilUs;
+    while (fromUs !== Number.POSITIVE_INFINITY) {
+      const next = this.find(key, fromUs);
+      if (next === undefined) return couldAllow(chosen, cost) ? fromUs : Number.POSITIVE_INFINITY;
 
+      // An override has an effect, its compiled limits, unless it blocks its keys or makes them unlimited.
       const { effect, options } = next;
       const allows = effect ? couldAllow(effect.over(chosen), cost) : options.unlimited;
-      if (allows) return from;
-      from = next.untilUs;
+      if (allows) return fromUs;
+      fromUs = next.untilUs;
     }
     return Number.POSITIVE_INFINITY;
   }
@@ -94,23 +95,23 @@ export class OverrideTable {
 
   /** Returns the first override of its chain, even if that has ended. */
   get(key: string): OverrideOptions | undefined {
-    return this.#entries.get(canonicalKey(key))?.options;
+    return this.#chains.get(canonicalKey(key))?.options;
   }
 
   /** Returns the first override of its chain that has not ended at a time. */
   getAt(key: string, nowUs: number): TableEntry | undefined {
-    return currentOf(this.#entries.get(canonicalKey(key)), nowUs);
+    return currentOf(this.#chains.get(canonicalKey(key)), nowUs);
   }
 
   /** Returns the first override of every chain. */
   entries(): Generator<TableEntry> {
-    return this.#entries.values();
+    return this.#chains.values();
   }
 
   // Changes.
 
   /**
-   * Adds the option `overrides`.
+   * Adds the overrides that the policy has in its options.
    * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.overrides[3].key".
    */
   fill(overrides: readonly OverrideOptions[]): void {
@@ -155,8 +156,8 @@ export class OverrideTable {
 
   /** Removes a few chains whose overrides have all ended. The keys take turns. Call it with each set(). */
   dropSomeEnded(nowUs: number): void {
-    for (let count = 0; count < SWEPT_KEYS; count += 1) {
-      const next = this.#entries.nextInTurn();
+    for (let count = 0; count < KEYS_PER_SWEEP; count += 1) {
+      const next = this.#chains.nextInTurn();
       if (next === undefined) continue;
 
       const [, first] = next;
@@ -167,21 +168,21 @@ export class OverrideTable {
   /** Stores the chain of a key in place of its old one; undefined removes it. */
   #replace(key: string, first: TableEntry | undefined): void {
     const canonical = canonicalKey(key);
-    const old = this.#entries.get(canonical);
+    const old = this.#chains.get(canonical);
     if (old !== undefined) this.#patterns.set(old.options.key, undefined);
     for (const { effect } of chainOf(old)) {
       if (effect !== undefined) this.#effects.release(effect);
     }
 
     if (first === undefined) {
-      this.#entries.delete(canonical);
+      this.#chains.delete(canonical);
     } else {
       this.#patterns.set(first.options.key, first);
-      this.#entries.set(canonical, first);
+      this.#chains.set(canonical, first);
     }
     for (const { effect } of chainOf(first)) {
       if (effect !== undefined) this.#effects.hold(effect);
     }
-    this.size = this.#entries.size;
+    this.size = this.#chains.size;
   }
 }

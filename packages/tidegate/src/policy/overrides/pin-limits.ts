@@ -40,12 +40,13 @@ export function pinLimits(
   writtenLimits: readonly Limit[],
   lists: readonly NamedLimits[],
 ): PinnedLimits {
-  const given = writtenLimits.flatMap(validateLimit);
-  const compiledLimits = compileLimits(given);
+  // A burst is split into its two token buckets here.
+  const unpinned = writtenLimits.flatMap(validateLimit);
+  const compiledLimits = compileLimits(unpinned);
   const candidates = lists.flatMap(candidatesOf);
-  const single = findSingleCandidate(candidates, compiledLimits);
+  const soleCandidate = findSoleCandidate(candidates, compiledLimits);
 
-  const limits = given.map((written, index) => {
+  const limits = unpinned.map((written, index) => {
     const compiled = compiledLimits[index]!;
     const counterpart = findByIdOrShownName(pathOf(field, index), compiled, candidates);
     if (counterpart !== undefined) {
@@ -53,12 +54,12 @@ export function pinLimits(
     }
 
     if (needsNoCounterpart({ written, compiled })) return written;
-    if (single !== undefined && mayReplace({ written, compiled }, single)) {
-      return { ...written, name: single.id };
+    if (soleCandidate !== undefined && mayReplace({ written, compiled }, soleCandidate)) {
+      return { ...written, name: soleCandidate.id };
     }
     throw unmatchedError(field, compiled, candidates);
   });
-  return { limits, isChanged: limits.some((limit, index) => limit !== given[index]) };
+  return { limits, isChanged: limits.some((limit, index) => limit !== unpinned[index]) };
 }
 
 function candidatesOf({ limits, names }: NamedLimits): Candidate[] {
@@ -69,7 +70,10 @@ function idsOf(candidates: readonly Candidate[]): string[] {
   return [...new Set(candidates.map(({ limit }) => limit.id))];
 }
 
-/** @throws TidegateError INVALID_OPTION if all matches count another unit. */
+/**
+ * Returns the candidate with the id of a limit, or else the one that decisions show under its name.
+ * @throws TidegateError INVALID_OPTION if all matches count another unit.
+ */
 function findByIdOrShownName(
   field: FieldName,
   { id, name, unit }: CompiledLimit,
@@ -87,14 +91,17 @@ function findByIdOrShownName(
   throw optionError(pathOf(field, "unit"), expected, unit);
 }
 
-/** A new name adds a limit. An hourly limit that states its own id, "/1h", is for the limits that requests bring. */
+/**
+ * Two kinds of limit are valid without a counterpart. One with a new name adds a limit. And one that has its own id as
+ * its `name`, such as "/1h" for an hourly limit, replaces that limit in the lists that requests bring.
+ */
 function needsNoCounterpart({ written, compiled }: Replacement): boolean {
-  const hasName = compiled.name !== undefined;
-  return hasName || written.name === unnamedId(written);
+  const hasNewName = compiled.name !== undefined;
+  return hasNewName || written.name === unnamedId(written);
 }
 
 /** Returns a limit if all candidates have its id, and the override has just one limit that could be meant for it. */
-function findSingleCandidate(
+function findSoleCandidate(
   candidates: readonly Candidate[],
   ofOverride: readonly CompiledLimit[],
 ): CompiledLimit | undefined {
@@ -103,9 +110,10 @@ function findSingleCandidate(
   return ids.length === 1 && replacing.length === 1 ? candidates[0]!.limit : undefined;
 }
 
-/** Whether a limit states no id, and counts the same thing as `single`. */
-function mayReplace({ written, compiled }: Replacement, single: CompiledLimit): boolean {
-  const countsSame = single.unit === compiled.unit && isPermits(single) === isPermits(compiled);
+/** Whether a limit states no id, and counts the same thing as `candidate`. */
+function mayReplace({ written, compiled }: Replacement, candidate: CompiledLimit): boolean {
+  const countsSame =
+    candidate.unit === compiled.unit && isPermits(candidate) === isPermits(compiled);
   return written.name === undefined && countsSame;
 }
 

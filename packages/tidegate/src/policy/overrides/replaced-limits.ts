@@ -1,6 +1,6 @@
 // Decides what each limit of an override does to a list of limits. It replaces its counterpart there: the limit with
 // the same id, which is its name, or else its unit and period, such as "/1m". Without a counterpart, it is added if it
-// has a name.
+// has a name. The list is that of the policy, that of a plan, or one that a request has brought along.
 //
 // Example: a list has "burst" and an unnamed monthly limit. An override's "burst" replaces the first, and its "daily"
 // is added. Its unnamed hourly limit is unused, because it may be meant for the list of another plan.
@@ -70,11 +70,11 @@ function findInRequestList(
 
 /**
  * Returns the warning for an override that replaces nothing.
- * @param lost the id of a limit that the policy no longer has. Without it, the warning is about one request.
+ * @param lostId the id of a limit that the policy no longer has. Without it, the warning is about one request.
  */
-export function unmatchedWarning(policy: string, lost?: string) {
-  const message = lost
-    ? `Policy ${policy} no longer has the limit "${lost}", so its overrides replace nothing. Set them again.`
+export function unmatchedWarning(policy: string, lostId?: string) {
+  const message = lostId
+    ? `Policy ${policy} no longer has the limit "${lostId}", so its overrides replace nothing. Set them again.`
     : `An override of policy ${policy} has no effect on a request, because it matches none of the request's limits. ` +
       "To apply it, give its limit the name or period of the limit to replace, or set only: true to replace all.";
   return { code: "TIDEGATE_OVERRIDE_UNMATCHED", message } as const;

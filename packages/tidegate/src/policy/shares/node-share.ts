@@ -27,19 +27,21 @@ export function shareOfPolicy(policy: Policy, nodes: number, cost = 0): Policy {
     cached = { nodes, share: createShare(policy, nodes, 0) };
     cachedShares.set(policy, cached);
   }
-  return cost > cached.share.maxCost ? createShare(policy, nodes, cost) : cached.share;
+
+  const needsMoreRoom = cost > cached.share.maxCost;
+  return needsMoreRoom ? createShare(policy, nodes, cost) : cached.share;
 }
 
 /** One limit of a share, with the values by which decisions describe it. */
-interface SharedLimit {
+interface LimitOfShare {
   readonly limit: CompiledLimit;
   readonly name: string;
   readonly nearRemaining: number;
 }
 
 function createShare(policy: Policy, nodes: number, cost: number): Policy {
-  const parts: SharedLimit[] = [];
-  const debtBuckets: SharedLimit[] = [];
+  const parts: LimitOfShare[] = [];
+  const debtBuckets: LimitOfShare[] = [];
   for (const [index, whole] of policy.limits.entries()) {
     const { part, debtBucket } = divideLimit(whole, nodes, cost);
 
@@ -64,17 +66,20 @@ function divideLimit(
   cost: number,
 ): { part: CompiledLimit; debtBucket?: CompiledLimit } {
   const part = partOfLimit(whole, 1, nodes);
+
+  // A soft limit denies nothing, and a part that is as large as the whole limit has room for the same costs.
   const canLockOut = !whole.soft && part.limit !== whole.limit;
   if (!canLockOut) return { part };
 
-  const needed = Math.min(cost, whole.limit);
-  const fits = needed <= part.limit;
-  if (!isQuota(part)) return { part: fits ? part : withCapacity(part, needed) };
+  const neededUnits = Math.min(cost, whole.limit);
+  const fits = neededUnits <= part.limit;
+  const isWindowOrLog = isQuota(part);
+  if (!isWindowOrLog) return { part: fits ? part : withCapacity(part, neededUnits) };
 
-  // A window gets room to spare, and leaves the decision to its debt bucket. With a limit of just `needed` it would
+  // A window gets room to spare, and leaves the decision to its debt bucket. With just `neededUnits` it would
   // have to be empty, which takes a sliding window up to two lengths.
-  const window = fits ? part : { ...part, limit: needed + part.limit };
-  return { part: window, debtBucket: buildDebtBucket(part, needed) };
+  const window = fits ? part : { ...part, limit: neededUnits + part.limit };
+  return { part: window, debtBucket: buildDebtBucket(part, neededUnits) };
 }
 
 /**
