@@ -17,8 +17,13 @@ export type ErrorCode =
 export type FieldPath = readonly (string | number)[];
 
 /**
- * An invalid option or field, as data. It has one of `expected`, `wrong`, `unknown` and `sentence`. The message is
- * built from it: "capacity must be EXPECTED, got GOT (REMARK); REMEDY".
+ * An invalid option or field, as data. The message is built from it, and begins in one of four ways:
+ * - with `expected`: "capacity must be EXPECTED"
+ * - with `wrong`: "capacity WRONG"
+ * - with `unknown`: 'unknown UNKNOWN "capcity" of OWNER'
+ * - with `sentence`: "SENTENCE"
+ *
+ * It goes on with ", got GOT (REMARK); REMEDY", as far as these are given.
  * @experimental
  */
 export interface FieldProblem {
@@ -96,6 +101,9 @@ export class TidegateError extends Error {
   }
 }
 
+/** A longer name in brackets is cut off. */
+const MAX_NAME_LENGTH = 80;
+
 /** Formats a path as in JavaScript: `policies.api.limits[0]`. */
 export function formatPath(path: FieldPath): string {
   const segments = path.map((name, index) => {
@@ -103,7 +111,7 @@ export function formatPath(path: FieldPath): string {
     if (index === 0) return name;
 
     const isPlainName = /^[\w.-]+$/.test(name);
-    return isPlainName ? `.${name}` : `[${JSON.stringify(name.slice(0, 80))}]`;
+    return isPlainName ? `.${name}` : `[${JSON.stringify(name.slice(0, MAX_NAME_LENGTH))}]`;
   });
   return segments.join("");
 }
@@ -141,7 +149,11 @@ interface StoreError extends TidegateError {
   readonly reason?: string;
 }
 
-/** Creates the error of a store. */
+/**
+ * Creates the error of a store.
+ * @param message names the store: "Redis gave no answer: the connection is closed".
+ * @param reason the same without the store, for reasonOf(): "the connection is closed".
+ */
 export function unavailable(message: string, reason: string, cause?: unknown): TidegateError {
   const error = new TidegateError("STORE_UNAVAILABLE", message, { cause });
   return Object.defineProperty(error, "reason", { value: reason });
@@ -170,7 +182,7 @@ export function isConnectTimeout(error: unknown): boolean {
 
 /**
  * Whether an error of Tidegate's own code is a programming error. It must reach the caller as it is: as an outage, it
- * would switch the limits off and blame the store. Node's errors for wrong input have a code.
+ * would switch the limits off and blame the store. An error with a `code` is none: that is how Node rejects input.
  */
 export function isBug(error: unknown): boolean {
   return (error instanceof TypeError || error instanceof ReferenceError) && !("code" in error);

@@ -116,12 +116,12 @@ export function redisStore(options: RedisStoreOptions): Store {
   let store = openStore(valid);
 
   // The connection for a `url` closes with the last limiter. A later limiter, as in the next test, gets a new one.
-  const current = () => {
+  const reopenIfClosed = () => {
     if (store.closed) store = openStore(valid);
     return store;
   };
 
-  // Lets the dashboard's agent use the same Redis.
+  // The agent of the dashboard, which reports this node's numbers, uses the same Redis through this link.
   const link: StoreLink = {
     prefix: valid.prefix,
     hasHashTag: valid.hashTag !== undefined,
@@ -134,7 +134,7 @@ export function redisStore(options: RedisStoreOptions): Store {
 
   const shared = shareStore(store, {
     cacheDenials: options.cacheDenials,
-    current,
+    current: reopenIfClosed,
     link: store.isServerless ? undefined : link,
   });
   return wrapStore(shared, valid);
@@ -195,18 +195,19 @@ function openStore(options: ValidOptions): RedisStore {
   const nameOf = createKeyNames(prefix, hashTag);
   // Two calls for the same key keep their order on a single connection, and on the connection to a Cluster node.
   const keepsOrder = commands.ordered || commands.nodeOf !== undefined;
-  const proxy = { prefix, sharesTags: hashTag !== undefined, timer: systemTimer };
+  // The store tests whether Redis is really a proxy in front of several servers.
+  const proxyTest = { prefix, sharesTags: hashTag !== undefined, timer: systemTimer };
 
   return new RedisStore(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
     maxBatch,
-    // With replicas, the second half of a tick would wait behind the WAIT of the first.
+    // The commands of one tick may go out in two calls. With replicas, the second would queue behind the first's WAIT.
     splitsTicks: keepsOrder && replicas === undefined,
     scheduler: replicated?.schedulerAfter(scheduler) ?? scheduler,
     timer: systemTimer,
     clock: createSystemClock(),
-    proxy: commands.isServerless ? undefined : proxy,
+    proxy: commands.isServerless ? undefined : proxyTest,
     watchesData: !commands.isServerless,
     watchPauses,
   });

@@ -15,7 +15,7 @@ type WinsTie = (later: Decision, picked: Decision) => boolean;
 const keepsFirst: WinsTie = () => false;
 const hasSmallerLimit: WinsTie = (later, picked) => later.limit < picked.limit;
 
-/** Above any number of remaining units, so that a part with such a number is picked first. */
+/** Ranks last: any other allowed part is picked before one for which isUnusedZeroLimit() holds. */
 const RANK_OF_UNUSED_ZERO_LIMIT = Number.MAX_SAFE_INTEGER;
 
 /** The sources of decisions that were made while the store was down, from the most to the least permissive. */
@@ -43,7 +43,10 @@ export function combineListParts(decisions: PartDecisions, rank: Rank): Decision
   return withDegraded(pickMostRestrictive(decisions, rank, winsTie), known);
 }
 
-/** Lists of checks pass here, so for speed the steps below are plain loops. */
+/**
+ * Picks the denial with the longest wait or, if all parts are allowed, the part with the lowest rank. Lists of checks
+ * pass here, so for speed the steps below are plain loops.
+ */
 function pickMostRestrictive(decisions: PartDecisions, rank: Rank, winsTie: WinsTie): Decision {
   if (decisions.length === 1) return decisions[0]!;
 
@@ -58,8 +61,8 @@ function findLongestDenial(decisions: PartDecisions, winsTie: WinsTie): Decision
 
     const isLonger =
       picked === undefined ||
-      waitOf(decision) > waitOf(picked) ||
-      (waitOf(decision) === waitOf(picked) && winsTie(decision, picked));
+      waitMsOf(decision) > waitMsOf(picked) ||
+      (waitMsOf(decision) === waitMsOf(picked) && winsTie(decision, picked));
     if (isLonger) picked = decision;
   }
   return picked;
@@ -104,29 +107,35 @@ function isUnusedZeroLimit({ limit, soft, shadow }: Decision): boolean {
   return limit === 0 && !soft && !shadow;
 }
 
-function waitOf({ retryAfterMs }: Decision): number {
+/** Infinity if no wait helps. */
+function waitMsOf({ retryAfterMs }: Decision): number {
   return retryAfterMs ?? Number.POSITIVE_INFINITY;
 }
 
 /**
  * If any part was decided while its store was down, the caller must see that, even if the numbers come from a healthy
- * part. So `decision` gets the most permissive degraded source of the parts, unless it is degraded or shed itself.
+ * part. So `decision` gets the most permissive degraded source of the parts. It keeps its own source if that already
+ * shows an outage or overload.
  */
 export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
   if (decision.source === "fallback" || !isCounted(decision)) return decision;
 
+  const source = findDegradedSource(parts, decision.source);
+  return source === undefined ? decision : { ...decision, source };
+}
+
+/** Returns the most permissive degraded source of the parts; undefined if they have none. */
+function findDegradedSource(parts: readonly Decision[], healthySource: Source): Source | undefined {
   let lowest = DEGRADED_SOURCES.length;
   for (const { source, allowed } of parts) {
-    if (source === decision.source) continue;
+    if (source === healthySource) continue;
 
     // A shadow policy allows even when it fails closed. It must not make a denial by a limit look like an outage.
     const effectiveSource = source === "fail-closed" && allowed ? "fail-open" : source;
     const position = DEGRADED_SOURCES.indexOf(effectiveSource);
     if (position >= 0) lowest = Math.min(lowest, position);
   }
-
-  if (lowest === DEGRADED_SOURCES.length) return decision;
-  return { ...decision, source: DEGRADED_SOURCES[lowest]! };
+  return lowest < DEGRADED_SOURCES.length ? DEGRADED_SOURCES[lowest] : undefined;
 }
 
 /** Returns the index of the request that the denial of a list describes; 0 for a single request. */

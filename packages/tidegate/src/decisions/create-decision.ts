@@ -1,6 +1,9 @@
 // Turns the state of a key into a Decision. A policy may have several limits, but all numbers of a decision describe
 // one of them, the *binding* limit: for a denial the one with the longest wait, otherwise the one with the fewest units
-// left. Every check passes through createDecision(), so that function uses plain loops and positional arguments.
+// left. A *soft* limit flags a request but never denies it; a *hard* one denies. A *block* denies a key for some time,
+// whatever it has left.
+//
+// Every check passes through createDecision(), so that function uses plain loops and positional arguments.
 
 import {
   consumed,
@@ -57,10 +60,10 @@ export function createDecision(
 
   // A denial describes its cause instead. Say 2 units are left this second and 3 today: a cost of 5 must wait longest
   // for the daily limit, although the other one has fewer units left.
-  const mayHaveOtherCause = limits.length > 1 || blockedUs > 0;
-  if (waitUs > 0 && mayHaveOtherCause) {
+  const causeMayDiffer = limits.length > 1 || blockedUs > 0;
+  if (waitUs > 0 && causeMayDiffer) {
     const denying = findDenyingLimit(policy, state, verdict);
-    if (denying === undefined && blockedUs > 0) return describeBlock(policy, key, verdict);
+    if (denying === undefined && blockedUs > 0) return createBlockDecision(policy, key, verdict);
     binding = denying ?? 0;
     remaining = remainingOf(limits[binding]!, stateOfLimit(limits, state, binding));
   }
@@ -110,7 +113,7 @@ export function createHinted(
   return lacksOnlyHeld ? { ...decision, onlyHeld: true } : decision;
 }
 
-/** Replaces the wait of each hard limit that would have room once the held units are back. */
+/** Gives the short wait HELD_RETRY_US to each hard limit that would have room once the held units are back. */
 function shortenWaits(policy: Policy, state: State, verdict: Verdict, held: number): Verdict {
   const { cost, blockedUs = 0 } = verdict;
   let longestUs = Math.max(HELD_RETRY_US, blockedUs);
@@ -145,7 +148,7 @@ export function withLimits(decision: Decision, policy: Policy, keyState: State):
   return { ...decision, limits };
 }
 
-/** Adds the time of the next unit to a decision, if there is one. */
+/** Adds `nextUnitAfterMs` to a decision, unless `afterUs` is 0 or Infinity. */
 export function withNextUnit(decision: Decision, afterUs: number): Decision {
   const hasNextUnit = afterUs > 0 && Number.isFinite(afterUs);
   return hasNextUnit ? { ...decision, nextUnitAfterMs: Math.ceil(afterUs / 1_000) } : decision;
@@ -163,7 +166,7 @@ function findDenyingLimit(
   return found === -1 ? undefined : found;
 }
 
-function describeBlock(policy: Policy, key: string, verdict: Verdict): Decision {
+function createBlockDecision(policy: Policy, key: string, verdict: Verdict): Decision {
   const { waitUs, blockedUs = 0, source } = verdict;
   const retryMs = Math.ceil(waitUs / 1_000);
   const leftMs = Math.ceil(blockedUs / 1_000);
@@ -178,7 +181,7 @@ function exceedsSoftLimit(policy: Policy, limitWaitsUs: ArrayLike<number>): bool
   return policy.limits.some((limit, index) => limit.soft && limitWaitsUs[index]! > 0);
 }
 
-/** Returns how long a request must wait for its turn in the leaky buckets. The state has `takenUnits` of its own. */
+/** Returns how long a request must wait for its turn in the leaky buckets. The state includes its `takenUnits`. */
 function longestDelayMs({ limits }: Policy, takenUnits: number, keyState: State): number {
   let longestUs = 0;
   for (let index = 0; index < limits.length; index += 1) {

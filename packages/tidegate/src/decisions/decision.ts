@@ -121,7 +121,7 @@ export function withCrossed(decision: Decision, crossed?: readonly Crossing[]): 
   return rest;
 }
 
-/** Removes the fields that no caller may see. */
+/** Removes the fields that StoreDecision adds, which no caller may see. */
 export function withoutStoreFields(decision: StoreDecision): Decision {
   if (!decision.mayStartBlock && !decision.isBehind) return decision;
 
@@ -181,7 +181,7 @@ export function createBlocked(
   };
 }
 
-/** The longest time that a denial is remembered under an id, in microseconds. Lua twin: take.lua. */
+/** The longest time that a denial is remembered under an id, in microseconds. take.lua has the same number. */
 const MAX_DENIAL_US = 10_000_000;
 
 /**

@@ -1,4 +1,5 @@
-// The usage of a key: its spent and its held units, by limit.
+// The usage of a key, by limit. Its *used* units are spent for good. Its *held* units may still come back: they belong
+// to open reservations, or are the permits of a concurrency limit.
 
 import { previousTotalOf } from "../algorithms/calendar-window/arithmetic.ts";
 import {
@@ -49,7 +50,7 @@ export interface LimitUsage {
 
 /**
  * Returns the usage of each limit of a key.
- * @param peeked the key's state at the present time, and each limit's wait for one unit.
+ * @param peeked the key's state at the present time, and each limit's wait for one unit, in microseconds.
  * @param holds the units of the key's open reservations.
  */
 export function buildUsage(
@@ -62,16 +63,16 @@ export function buildUsage(
   return mapLimits(limits, peeked.state, (limit, state) => {
     const periodStart = periodStartOf(limit, state);
 
-    // The state does not tell spent units from held ones. All units of a concurrency limit are held, as permits.
-    const taken = consumed(limit, state);
-    const reserved = takesBack(limit) ? Math.min(sumHeldUnits(holds, now, periodStart), taken) : 0;
-    const held = isPermits(limit) ? taken : reserved;
-    const used = isPermits(limit) ? 0 : taken - reserved;
+    // The state counts used and held units together. All units of a concurrency limit are held.
+    const total = consumed(limit, state);
+    const reserved = takesBack(limit) ? Math.min(sumHeldUnits(holds, now, periodStart), total) : 0;
+    const held = isPermits(limit) ? total : reserved;
+    const used = total - held;
 
     const waitUs = peeked.waits[state.index]!;
     const isUsedUp = used >= limit.limit && waitUs > 0 && Number.isFinite(waitUs);
     // A window that starts with the first request has no period until then.
-    const hasPeriod = periodStart !== undefined && (taken > 0 || !startsOnRequest(limit));
+    const hasPeriod = periodStart !== undefined && (total > 0 || !startsOnRequest(limit));
 
     return {
       name: limitNames[state.index]!,

@@ -27,10 +27,10 @@ export interface Series {
   value: number;
 }
 
-/** Returns the series of a metric with these labels. A new one starts at 0. */
+/** Returns the series of a metric with these labels, which must always have the same order. A new one starts at 0. */
 export type SeriesOf = (name: string, labels: Labels) => Series;
 
-export function createSeries(meter: OpenTelemetryMeter): SeriesOf {
+export function createSeriesLookup(meter: OpenTelemetryMeter): SeriesOf {
   /** By the name of the metric, and then by the values of the labels. */
   const metrics = new Map<string, Map<string, Series>>();
 

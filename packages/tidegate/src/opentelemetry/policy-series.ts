@@ -1,4 +1,6 @@
-// The metrics of one policy: all series that have its name as their label `policy`.
+// The metrics of one policy: all series that have its name as their label `policy`. A series is one metric with one
+// set of labels. The names are those of the Tidegate service: `hits_total` counts the denials, and `token_bucket_size`
+// is a histogram of the remaining units, for any algorithm.
 
 import type { Decision, Source } from "../decisions/decision.ts";
 import { SOURCES } from "../decisions/sources.ts";
@@ -20,10 +22,11 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string): PolicySe
   const denials = series("hits_total");
   const soft = series("soft_limited_total");
   const nearLimit = series("near_limit_total");
+  // These are only created here. increment() finds them again by their names.
   for (const [name] of listCounters()) series(`${name}_total`);
   const observeRemaining = createRemainingHistogram(series);
 
-  const seriesOfSource = (source: Source) => {
+  const createSourceCounters = (source: Source) => {
     const mode = DEGRADED_MODES[source];
     return {
       allowed: series("request_total", { allowed: "true", source }),
@@ -31,12 +34,12 @@ export function createPolicySeries(seriesOf: SeriesOf, policy: string): PolicySe
       degraded: mode === undefined ? undefined : series("degraded_total", { mode }),
     };
   };
-  const bySource = new Map(SOURCES.map((source) => [source, seriesOfSource(source)]));
+  const bySource = new Map(SOURCES.map((source) => [source, createSourceCounters(source)]));
 
   return {
     countDecision(decision) {
       // A newer service may send a source that its client does not have.
-      const requests = bySource.get(decision.source) ?? seriesOfSource(decision.source);
+      const requests = bySource.get(decision.source) ?? createSourceCounters(decision.source);
       if (decision.allowed) {
         requests.allowed.value += 1;
       } else {

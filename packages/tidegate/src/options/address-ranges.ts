@@ -10,6 +10,9 @@ import {
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 
+/** An IpAddress is a list of groups with this many bits. */
+const GROUP_BITS = 16;
+
 /** The addresses that share the first `length` bits. A single address has all its bits. */
 interface Range {
   readonly address: IpAddress;
@@ -94,21 +97,22 @@ function widenToContain<Entry>(node: Node<Entry> | undefined, range: Range): Nod
   return parent;
 }
 
-/** Returns a bit of an address, counted from the left. */
+/** Returns a bit of an address, counted from the left: bit 17 is the second of the second group. */
 function bitOf(address: IpAddress, index: number): 0 | 1 {
   const group = address[index >> 4]!;
-  return group & (0x8000 >> (index & 15)) ? 1 : 0;
+  const mask = 0x8000 >> (index & 15);
+  return group & mask ? 1 : 0;
 }
 
-/** Returns the length of the smallest range that contains both. They must be both IPv4 or both IPv6. */
+/** Returns the number of leading bits that two ranges share. They must be both IPv4 or both IPv6. */
 function sharedBits(a: Range, b: Range): number {
   const lastGroup = a.address.length - 1;
   let group = 0;
   while (group < lastGroup && a.address[group] === b.address[group]) group += 1;
 
   // XOR leaves a 1 where the groups differ. clz32() counts the zeros before it in 32 bits, but a group has only 16.
-  const bitsInGroup = Math.clz32(a.address[group]! ^ b.address[group]!) - 16;
-  return Math.min(16 * group + bitsInGroup, a.length, b.length);
+  const bitsInGroup = Math.clz32(a.address[group]! ^ b.address[group]!) - (32 - GROUP_BITS);
+  return Math.min(GROUP_BITS * group + bitsInGroup, a.length, b.length);
 }
 
 /** Parses "10.1.2.3" or "2001:db8::/32"; undefined for any other key. */
@@ -119,7 +123,7 @@ function parseRange(key: string): Range | undefined {
 
   if (slash === -1) {
     const client = unwrapIpv4(address);
-    return { address: client, length: client.length * 16 };
+    return { address: client, length: client.length * GROUP_BITS };
   }
   const length = key.slice(slash + 1);
   return /^\d{1,3}$/.test(length) ? { address, length: Number(length) } : undefined;
@@ -143,7 +147,7 @@ export function isAddressRange(key: string): boolean {
 export function rejectMalformedRange(field: FieldName, key: string): void {
   const range = parseRange(key);
   if (range === undefined && !OTHER_NOTATION.test(key)) return;
-  if (range === undefined || range.length > 16 * range.address.length) {
+  if (range === undefined || range.length > GROUP_BITS * range.address.length) {
     throw optionError(field, 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"', key);
   }
 
@@ -151,6 +155,7 @@ export function rejectMalformedRange(field: FieldName, key: string): void {
   const first = keepPrefix(address, length);
   const last = keepPrefix(address, length, 0xffff);
 
+  // unwrapIpv4() returns its argument, unless that has an IPv4 address inside, as "::ffff:10.0.0.1" has.
   const hasOnlyWrappedIpv4 = unwrapIpv4(first) !== first && unwrapIpv4(last) !== last;
   if (hasOnlyWrappedIpv4) {
     const reason = "because clients in this IPv6 range are counted by their IPv4 address";

@@ -18,13 +18,13 @@ const UNIT_MS = mapOfWords([
   [604_800_000, "w wk wks week weeks"],
 ]);
 
-const CALENDAR =
+const NO_FIXED_LENGTH =
   "months and years have no fixed length; the algorithm calendar-window counts by the calendar";
 const TOO_SHORT = "1ms is the shortest";
 
-/** Each with the reason for the error message. */
+/** Maps each unit that is rejected to the reason, for the error message. */
 const UNSUPPORTED_UNITS = mapOfWords([
-  [CALENDAR, "mo mos mon mth mths month months quarter quarters y yr yrs year years"],
+  [NO_FIXED_LENGTH, "mo mos mon mth mths month months quarter quarters y yr yrs year years"],
   [TOO_SHORT, "us µs μs usec microsecond microseconds ns nsec nanosecond nanoseconds"],
 ]);
 
@@ -41,6 +41,9 @@ export type DurationReading =
   /** `read` is the valid beginning of the text, `problem` the error after it. Both may be empty. */
   | { readonly kind: "unread"; readonly read: string; readonly problem: string };
 
+/** The `problem` of a text that does not even begin like a duration. The examples in the error say enough. */
+const NO_DETAIL = "";
+
 /** A whole number with one short unit, such as "10s". */
 const USUAL_FORM = /^(\d{1,9})(ms|[smhd])$/;
 const ISO_8601 = /^[+-]?p[\dt]/i;
@@ -56,14 +59,14 @@ interface Term {
 /** Parses the text of a duration. If it is invalid, the result contains the valid beginning. */
 export function tryParseDuration(value: unknown): DurationReading {
   const text = typeof value === "string" ? value.trim() : "";
-  if (text === "" || text.length > MAX_TEXT_LENGTH) return unread("", "");
+  if (text === "" || text.length > MAX_TEXT_LENGTH) return failAfter("", NO_DETAIL);
 
   // For speed, the usual form avoids BigInt. Limits then compile in 0.6 of the time.
   const usual = USUAL_FORM.exec(text);
   if (usual !== null) return durationOf(Number(usual[1]) * UNIT_MS.get(usual[2]!)!);
 
   if (ISO_8601.test(text)) {
-    return unread("", 'ISO 8601 is not supported: for "PT1H30M" write "1h30m"');
+    return failAfter("", 'ISO 8601 is not supported: for "PT1H30M" write "1h30m"');
   }
   return readTerms(text);
 }
@@ -79,10 +82,13 @@ function readTerms(text: string): DurationReading {
   }
 
   if (read === text) return addUp(terms);
-  return unread(read, read === "" ? "" : `not ${show(text.slice(read.length))}`);
+  return failAfter(read, read === "" ? NO_DETAIL : `not ${show(text.slice(read.length))}`);
 }
 
-/** @param before the valid text before the term. */
+/**
+ * Returns one term, or the failed reading of the whole text if that term is invalid.
+ * @param before the valid text before the term.
+ */
 function readTerm(
   [text, digits = "", unit = ""]: RegExpMatchArray,
   before: string,
@@ -90,15 +96,15 @@ function readTerm(
 ): Term | DurationReading {
   // In "1,500s", the comma may be a decimal mark or may group thousands.
   const number = digits.includes(",") ? undefined : readNumber(digits);
-  if (number === undefined) return unread(before, problemOfNumber(digits));
+  if (number === undefined) return failAfter(before, problemOfNumber(digits));
 
-  if (unit === "") return unread(before, previous ? `${show(digits)} has no unit` : "");
+  if (unit === "") return failAfter(before, previous ? `${show(digits)} has no unit` : NO_DETAIL);
   const unitMs = unit === "M" ? undefined : UNIT_MS.get(unit.toLowerCase());
-  if (unitMs === undefined) return unread(before + digits, problemOfUnit(unit));
+  if (unitMs === undefined) return failAfter(before + digits, problemOfUnit(unit));
 
   if (previous !== undefined && unitMs >= previous.unitMs) {
     const problem = "units go from the largest to the smallest, each once";
-    return unread(before, `then ${show(text.trimEnd())}: ${problem}`);
+    return failAfter(before, `then ${show(text.trimEnd())}: ${problem}`);
   }
   return { kind: "term", number, unitMs };
 }
@@ -127,8 +133,8 @@ export function durationOf(milliseconds: number): DurationReading {
   return isValid ? { kind: "duration", milliseconds } : { kind: "out-of-range" };
 }
 
-function unread(read: string, problem: string): DurationReading {
-  return { kind: "unread", read: read.trimEnd(), problem };
+function failAfter(validText: string, problem: string): DurationReading {
+  return { kind: "unread", read: validText.trimEnd(), problem };
 }
 
 function problemOfNumber(digits: string): string {

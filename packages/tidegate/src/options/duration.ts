@@ -75,7 +75,7 @@ export function parseDurationWithUnit(
   return milliseconds;
 }
 
-/** Whether a wait is 0, with or without a unit. A computed one, such as `${leftMs}ms`, always has its unit. */
+/** Whether a wait is the number 0, or a string such as "0ms", which an application gets from `${leftMs}ms`. */
 export function isZeroDuration(value: unknown): boolean {
   if (typeof value !== "string") return value === 0;
   return value.startsWith("0") && isDurationUnit(value.slice(1));
@@ -89,7 +89,8 @@ export function suggestUnits(value: number): string {
 const FORMATTED_UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 });
 
 /** Uses the largest unit that divides the period: "1m" for 60 s. The stored ids of limits depend on this format. */
-export function formatPeriod(us: number): string {
-  const [unit, ms] = FORMATTED_UNITS.find(([, length]) => us % (1_000 * length) === 0)!;
-  return `${us / (1_000 * ms)}${unit}`;
+export function formatPeriod(periodUs: number): string {
+  // A period has whole milliseconds, so the last unit always divides it.
+  const [unit, unitMs] = FORMATTED_UNITS.find(([, ms]) => periodUs % (1_000 * ms) === 0)!;
+  return `${periodUs / (1_000 * unitMs)}${unit}`;
 }

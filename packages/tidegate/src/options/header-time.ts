@@ -10,7 +10,9 @@ const SEPARATOR = /(?<!Mon|Tue|Wed|Thu|Fri|Sat|Sun|day),/;
 
 // A date must match one of these first, because Date.parse() accepts almost any string, and reads a date without a
 // zone as local time.
+/** "Sun, 06 Nov 1994 08:49:37 GMT", "Sunday, 06-Nov-94 08:49:37 GMT" or "Sun Nov  6 08:49:37 1994". */
 const HTTP_DATE = /^[A-Z][a-z]+,? [\w -]{5,11} \d\d:\d\d:\d\d (GMT|\d{4})$/;
+/** "1994-11-06T08:49:37Z" or "1994-11-06 09:49+01:00". */
 const RFC_3339_DATE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/i;
 
 /** A duration as Go prints it. Unlike a duration in our options, it may be 0 or a fraction of a millisecond. */
@@ -45,14 +47,24 @@ export function readHeaderTime(text: string, nowMs: number): number {
 
 function millisecondsUntil(text: string, nowMs: number): number {
   const number = readDecimal(text);
-  if (number >= FIRST_UNIX_MS) return number - nowMs;
-  if (number >= FIRST_UNIX_SECONDS) return 1_000 * number - nowMs;
-  if (number >= 0) return 1_000 * number;
+  if (!Number.isNaN(number)) {
+    if (number >= FIRST_UNIX_MS) return number - nowMs;
+    if (number >= FIRST_UNIX_SECONDS) return 1_000 * number - nowMs;
+    return 1_000 * number;
+  }
 
-  // HTTP's oldest form of a date has no zone, and means GMT.
-  if (HTTP_DATE.test(text)) return Date.parse(text.replace(/\d$/, "$& GMT")) - nowMs;
+  if (HTTP_DATE.test(text)) return parseHttpDate(text) - nowMs;
   if (RFC_3339_DATE.test(text)) return Date.parse(text) - nowMs;
+  return parseGoDuration(text);
+}
 
+function parseHttpDate(text: string): number {
+  // The oldest form has no zone, and means GMT.
+  return Date.parse(text.endsWith("GMT") ? text : `${text} GMT`);
+}
+
+/** Returns milliseconds; NaN if the text is no such duration. */
+function parseGoDuration(text: string): number {
   const match = GO_DURATION.exec(text);
   if (match === null) return Number.NaN;
   const [, hours = 0, minutes = 0, seconds = 0, ms = 0] = match;

@@ -13,6 +13,8 @@ const LOWER_F = 102;
 const LOWER_CASE_BIT = 32;
 /** The position of "::" in an address that has none. */
 const NO_GAP = -1;
+const NO_DIGIT = -1;
+const IPV6_GROUPS = 8;
 
 export function isIpv4(address: IpAddress): boolean {
   return address.length === 2;
@@ -25,27 +27,27 @@ export function isIpv4(address: IpAddress): boolean {
  */
 export function parseAddress(text: string): IpAddress | undefined {
   const groups = [0, 0, 0, 0, 0, 0, 0, 0];
-  let count = 0;
+  let groupCount = 0;
   /** The number of groups before "::", which stands for groups of zeros. */
-  let gap = NO_GAP;
+  let gapStart = NO_GAP;
   let at = 0;
 
+  // Each turn reads a separator and the group after it: "2001", ":db8", "::1".
   do {
-    // Read the separator. The first group needs none.
+    // The first group needs no separator.
     const isDoubleColon = text.charCodeAt(at) === COLON && text.charCodeAt(at + 1) === COLON;
-    if (isDoubleColon && gap === NO_GAP) {
-      gap = count;
+    if (isDoubleColon && gapStart === NO_GAP) {
+      gapStart = groupCount;
       at += 2;
       if (at === text.length) break;
-    } else if (count > 0) {
+    } else if (groupCount > 0) {
       if (text.charCodeAt(at) !== COLON) return undefined;
       at += 1;
     }
 
-    // Read the digits of a group.
     const start = at;
     let group = 0;
-    for (let digit = hexDigit(text, at); digit !== -1; digit = hexDigit(text, at)) {
+    for (let digit = hexDigit(text, at); digit !== NO_DIGIT; digit = hexDigit(text, at)) {
       group = group * 16 + digit;
       at += 1;
     }
@@ -54,35 +56,35 @@ export function parseAddress(text: string): IpAddress | undefined {
     if (text.charCodeAt(at) === DOT) {
       const ipv4 = parseIpv4(text, start);
       if (start === 0 || ipv4 === undefined) return ipv4;
-      groups[count] = ipv4[0];
-      groups[count + 1] = ipv4[1];
-      count += 2;
+      groups[groupCount] = ipv4[0];
+      groups[groupCount + 1] = ipv4[1];
+      groupCount += 2;
       break;
     }
 
     const digits = at - start;
-    if (digits === 0 || digits > 4 || count === 8) return undefined;
-    groups[count] = group;
-    count += 1;
+    if (digits === 0 || digits > 4 || groupCount === IPV6_GROUPS) return undefined;
+    groups[groupCount] = group;
+    groupCount += 1;
   } while (at < text.length);
 
-  if (gap === NO_GAP) return count === 8 ? groups : undefined;
-  return count < 8 ? fillGap(groups, gap, count) : undefined;
+  if (gapStart === NO_GAP) return groupCount === IPV6_GROUPS ? groups : undefined;
+  return groupCount < IPV6_GROUPS ? fillGap(groups, gapStart, groupCount) : undefined;
 }
 
 /** Moves the groups after "::" to the end, and puts zeros in their place: "1:2::3" becomes 1, 2, 0, 0, 0, 0, 0, 3. */
-function fillGap(groups: number[], gap: number, count: number): IpAddress {
-  const gapEnd = gap + 8 - count;
-  return groups.copyWithin(gapEnd, gap, count).fill(0, gap, gapEnd);
+function fillGap(groups: number[], gapStart: number, groupCount: number): IpAddress {
+  const gapEnd = gapStart + IPV6_GROUPS - groupCount;
+  return groups.copyWithin(gapEnd, gapStart, groupCount).fill(0, gapStart, gapEnd);
 }
 
-/** Returns the value of a hexadecimal digit; -1 for any other character, and at the end. */
+/** Returns the value of a hexadecimal digit; NO_DIGIT for any other character, and at the end. */
 function hexDigit(text: string, at: number): number {
   const code = text.charCodeAt(at);
   if (code >= ZERO && code <= NINE) return code - ZERO;
 
   const letter = code | LOWER_CASE_BIT;
-  return letter >= LOWER_A && letter <= LOWER_F ? letter - LOWER_A + 10 : -1;
+  return letter >= LOWER_A && letter <= LOWER_F ? letter - LOWER_A + 10 : NO_DIGIT;
 }
 
 /** Parses the text from `start` on. Numbers have no leading zeros, because some programs read those as octal. */
@@ -135,15 +137,17 @@ type Ipv6 = readonly [number, number, number, number, number, number, number, nu
 /** Returns the IPv4 address of the client if an IPv6 address contains it; or else the address itself. */
 export function unwrapIpv4(address: IpAddress): IpAddress {
   if (isIpv4(address)) return address;
+  // The groups are named as in a:b:c:d:e:f:g:h.
   const [a, b, c, d, e, f, g, h] = address as Ipv6;
 
   // 6to4, 2002:c000:201::/48: a site with one IPv4 address has 65,536 networks of 64 bits.
   if (a === 0x2002) return [b, c];
   // Teredo, 2001::/32: all clients of a server share 64 bits. Their own address is at the end, inverted.
   if (a === 0x2001 && b === 0) return [g ^ 0xffff, h ^ 0xffff];
-  if (a === 0x64 && b === 0xff9b && c === 1) return unwrapLocalNat64(address as Ipv6);
-  // NAT64, 64:ff9b::192.0.2.1.
-  if (a === 0x64 && b === 0xff9b && (c | d | e | f) === 0) return [g, h];
+
+  const isNat64 = a === 0x64 && b === 0xff9b;
+  if (isNat64 && c === 1) return unwrapLocalNat64(address as Ipv6);
+  if (isNat64 && (c | d | e | f) === 0) return [g, h]; // 64:ff9b::192.0.2.1
 
   if ((a | b | c | d) !== 0) return address;
   const isMapped = e === 0 && f === 0xffff; // ::ffff:192.0.2.1, an IPv4 client of an IPv6 socket

@@ -104,10 +104,10 @@ export function joinWords(words: readonly string[]): string {
   return words.length < 2 ? words.join() : `${words.slice(0, -1).join(", ")} or ${words.at(-1)}`;
 }
 
-/** Throws unless `port`, an object that the application passes in, such as a limiter, has the function `method`. */
-export function validatePort(field: FieldName, port: unknown, method: string): void {
-  if (isRecord(port) && typeof port[method] === "function") return;
-  throw optionError(field, `an object with ${method}()`, port);
+/** Throws unless the value is an object with this method. A "port" is such an object, as a clock or a limiter. */
+export function validatePort(field: FieldName, value: unknown, method: string): void {
+  if (isRecord(value) && typeof value[method] === "function") return;
+  throw optionError(field, `an object with ${method}()`, value);
 }
 
 /** Whether a value is an object, and neither null nor an array. */
@@ -124,21 +124,20 @@ export function validateOptions(
   options: unknown,
   names: readonly string[],
 ): void {
-  // Messages do not offer the option `internal`.
-  const known = names.filter((name) => name !== "internal");
+  const publicNames = names.filter((name) => name !== "internal");
   if (!isRecord(options)) {
-    throw optionError(where, `an object with ${known.join(", ")}`, options);
+    throw optionError(where, `an object with ${publicNames.join(", ")}`, options);
   }
 
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown === undefined) return;
 
   const isFunctionName = typeof where === "string";
-  if (isFunctionName) throw invalid({ ...unknownKey([unknown], known), owner: where });
-  throw invalid(unknownKey([...where, unknown], known));
+  if (isFunctionName) throw invalid({ ...unknownKey([unknown], publicNames), owner: where });
+  throw invalid(unknownKey([...where, unknown], publicNames));
 }
 
-/** Returns the problem of a path whose last name is unknown. */
+/** Returns the problem of a path whose last name is unknown, to be passed to invalid(). */
 export function unknownKey(
   path: FieldPath,
   known: readonly string[],
@@ -148,7 +147,7 @@ export function unknownKey(
 }
 
 /**
- * Creates the message for an unknown name, such as that of a policy.
+ * Like unknownKey(), but returns only the message: 'unknown policy "ap"; did you mean "api"?'.
  * @param where the object that has no such name; "" to leave it out.
  */
 export function unknownName(

@@ -31,21 +31,28 @@ export function describeProblem(problem: FieldProblem): string {
   return message;
 }
 
-/** Returns the beginning of the message, which names the field and what is wrong with it. */
-function describeFault({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
+/** Returns the beginning of the message. The first that is given of its four forms applies. */
+function describeFault(problem: FieldProblem): string {
+  const { path, sentence, unknown: unknownKind, owner, wrong: predicate, expected } = problem;
   const names = path.map(redact);
   const field = formatPath(names);
 
+  // A whole sentence: "redisStore must be given one of url, client and send".
   if (sentence !== undefined) return path.length > 1 ? `${field}: ${sentence}` : sentence;
 
-  if (unknown !== undefined) {
+  // An unknown name, with its place or the function that was called: 'unknown option "prefx" of redisStore'.
+  if (unknownKind !== undefined) {
     const location = formatPath(names.slice(0, -1)) || owner;
-    const fault = `unknown ${unknown} ${show(path.at(-1))}`;
+    const fault = `unknown ${unknownKind} ${show(path.at(-1))}`;
     return location ? `${fault} of ${location}` : fault;
   }
 
-  const fault = wrong ?? `must be ${expected}`;
-  return `${field || "the value"} ${fault}`;
+  // Free words after the field: "url needs ioredis 5 or later".
+  const subject = field || "the value";
+  if (predicate !== undefined) return `${subject} ${predicate}`;
+
+  // The valid values: "capacity must be a positive integer".
+  return `${subject} must be ${expected}`;
 }
 
 /** Creates the error for a problem. */
@@ -69,7 +76,7 @@ export function withPath<Thrown>(
   return path === problem.path ? error : invalid({ ...problem, path }, code, cause);
 }
 
-/** Returns the result of `check`. If it throws a problem, its path gets `prefix` in front. */
+/** Returns the result of `check`. If it throws an error about a field, that field's path gets `prefix` in front. */
 export function within<Result>(prefix: FieldName, check: () => Result): Result {
   try {
     return check();

@@ -4,6 +4,7 @@
 import { formatPeriod } from "./duration.ts";
 import {
   type DecimalNumber,
+  type DurationReading,
   MAX_DURATION_MS,
   MAX_TEXT_LENGTH,
   readNumber,
@@ -19,10 +20,10 @@ export interface Rate {
 }
 
 const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
-const IN_RANGE =
+const EXPECTED_RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 
-/** Captures all of the number at the beginning, and the rest. */
+/** Captures the complete number at the beginning, and the rest: "1,000" and "/s". */
 const AMOUNT_AND_REST = /^(\d[\d.,_]*)(?![\d.,_])\s*(.+)$/s;
 /** Captures an optional name before "/" or "per", and the period after it: "requests per second". */
 const NAME_AND_PERIOD = /^([a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(.*)$/is;
@@ -47,7 +48,7 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   const [, amountText = "", rest = ""] = match;
 
   const amount = readNumber(amountText);
-  if (amount === undefined) throw malformed(problemOfAmount(amountText));
+  if (amount === undefined) throw malformed(explainUnreadableAmount(amountText));
 
   const period = findPeriod(rest);
   const read = `read ${amountText}`;
@@ -56,9 +57,8 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   }
   if (period.text === "") throw malformed(`${read}, but no duration after ${show(rest)}`);
 
-  const isBareUnit = /^[a-zµμ]+$/i.test(period.text);
-  const duration = tryParseDuration(isBareUnit ? `1${period.text}` : period.text);
-  if (duration.kind === "out-of-range") throw optionError(field, IN_RANGE, value);
+  const duration = tryParsePeriod(period.text);
+  if (duration.kind === "out-of-range") throw optionError(field, EXPECTED_RANGE, value);
   if (duration.kind === "unread") {
     const why = duration.problem === "" ? "" : `: ${duration.problem}`;
     throw malformed(`${read} per ${show(period.text)}, which is not a duration${why}`);
@@ -66,23 +66,42 @@ export function parseRate(field: FieldName, value: unknown): Rate {
 
   // The amount is judged last, because a suggestion needs the period.
   const { milliseconds } = duration;
-  if (amount.digits === 0n) throw malformed(NONE_OR_UNLIMITED);
-  if (period.namesUnits || amount.decimals > 0) {
-    const expected = period.namesUnits ? "a plain number" : "a whole number";
-    throw malformed(`the amount must be ${expected}${suggestWholeRate(amount, milliseconds)}`);
-  }
-  if (amount.digits > MAX_UNITS) throw malformed(`the amount must be at most ${MAX_UNITS}`);
+  const problem = judgeAmount(amount, period, milliseconds);
+  if (problem !== undefined) throw malformed(problem);
 
   return { units: Number(amount.digits), periodUs: milliseconds * 1_000 };
 }
 
-function problemOfAmount(amount: string): string {
+/** A bare unit means one of it: "s" is "1s". */
+function tryParsePeriod(text: string): DurationReading {
+  const isBareUnit = /^[a-zµμ]+$/i.test(text);
+  return tryParseDuration(isBareUnit ? `1${text}` : text);
+}
+
+/** Returns what is wrong with the amount of a rate; undefined if it is valid. */
+function judgeAmount(amount: DecimalNumber, period: Period, periodMs: number): string | undefined {
+  if (amount.digits === 0n) return NONE_OR_UNLIMITED;
+  if (period.namesUnits || amount.decimals > 0) {
+    const expected = period.namesUnits ? "a plain number" : "a whole number";
+    return `the amount must be ${expected}${suggestWholeRate(amount, periodMs)}`;
+  }
+  if (amount.digits > MAX_UNITS) return `the amount must be at most ${MAX_UNITS}`;
+  return undefined;
+}
+
+function explainUnreadableAmount(amount: string): string {
   const what = amount.includes(",") ? "ambiguous" : "not a number";
   return `${show(amount)} is ${what}: thousands are written "1000", "1,000" or "1_000"`;
 }
 
-/** Finds the period in the text after the amount. `namesUnits` is true for "10 requests per second" and "10rps". */
-function findPeriod(rest: string): { text: string; namesUnits: boolean } | undefined {
+interface Period {
+  readonly text: string;
+  /** Whether the units have a name before the period, as in "10 requests per second" and "10rps". */
+  readonly namesUnits: boolean;
+}
+
+/** Finds the period in the text after the amount. */
+function findPeriod(rest: string): Period | undefined {
   const [, name, text] = NAME_AND_PERIOD.exec(rest) ?? [];
   if (text !== undefined) return { text, namesUnits: name !== "" };
 

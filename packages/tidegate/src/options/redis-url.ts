@@ -29,7 +29,10 @@ export interface RedisUrl {
 /**
  * Splits a URL. The class URL cannot, because it accepts only one host.
  *
- *   redis s +cluster :// user:password @ host1,host2 /path ? query
+ *   redis  s       +cluster      ://  user:password  @  host1,host2  /path  ?  query
+ *          secure  schemeSuffix       user              hosts        path      query
+ *
+ * The second line names the captures. In "unix://", the whole scheme is captured instead of the first two.
  */
 const SHAPE =
   /^(?:(?:redis|valkey)(s?)(?:\+(cluster|sentinel|unix))?|(unix)):\/\/(?:(.*)@)?([^/?#@]*)(\/[^?#]*)?(?:\?([^#]*))?$/;
@@ -54,25 +57,27 @@ export function parseRedisUrl(url: string): RedisUrl {
   const { kind, tls, user, query } = pieces;
   const parameters = parseParameters(query, url);
 
-  const login = {
+  const connection = {
     ...parseUser(user, url),
     family: parseFamily(parameters.get("family"), url),
     sentinelUsername: parameters.get("sentinelUsername"),
     sentinelPassword: parameters.get("sentinelPassword"),
   };
-  for (const value of Object.values(login)) {
+  // A value may still be a placeholder from a template, which would otherwise be sent as the password.
+  for (const value of Object.values(connection)) {
     rejectPlaceholder(
       "url",
       value,
       "pass the real URL; for the service, move it to TIDEGATE_STORE",
     );
   }
-  if (kind !== "sentinel" && /(^|&)sentinel/.test(query)) {
+  const hasSentinelLogin = /(^|&)sentinel/.test(query);
+  if (hasSentinelLogin && kind !== "sentinel") {
     throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
   }
 
   const parseLocation = kind === "socket" ? parseSocket : parseServers;
-  return { kind, tls, ...login, ...parseLocation(pieces, parameters.get("db"), url) };
+  return { kind, tls, ...connection, ...parseLocation(pieces, parameters.get("db"), url) };
 }
 
 /** The pieces of a URL, still percent-encoded. */
@@ -148,13 +153,13 @@ function parseParameters(query: string, url: string): Map<string, string> {
 
 /** Reads the number of the database from the end of the path, or from `?db=`. */
 function parseDatabase(
-  path: readonly string[],
+  segments: readonly string[],
   parameter: string | undefined,
   url: string,
 ): number {
-  const found = parameter === undefined ? path : [...path, parameter];
-  const [database = "0"] = found;
-  if (/^\d{1,5}$/.test(database) && found.length < 2) return Number(database);
+  const candidates = parameter === undefined ? segments : [...segments, parameter];
+  const [database = "0"] = candidates;
+  if (candidates.length <= 1 && /^\d{1,5}$/.test(database)) return Number(database);
   throw urlError("a URL with a single database number, such as /0 or ?db=0", url);
 }
 
@@ -189,6 +194,7 @@ function parseNode(text: string, defaultPort: number, url: string) {
   return { host: withoutBrackets, port };
 }
 
+/** Every step of the parser gets the whole URL only for this error, which shows it without its password. */
 function urlError(expected: string, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactUrl(url).slice(0, 200)}"` : String(url);
   const remedy = /^"postgres/i.test(got)

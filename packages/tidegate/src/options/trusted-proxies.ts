@@ -37,7 +37,7 @@ export function validateProxyRange(field: FieldName, value: unknown): string {
 /**
  * Returns the client's IP address from the X-Forwarded-For of a trusted peer. A number of proxies includes that peer:
  * with 2 and the header "forged,client,proxy", the result is "client". If the header is too short, or has only
- * proxies, the result is its first entry.
+ * proxies, the result is its first entry. Do not call it for 0 proxies: then no peer is trusted.
  */
 export function forwardedAddress(forwardedFor: string, proxies: TrustedProxies): string {
   const hops = forwardedFor.split(",");

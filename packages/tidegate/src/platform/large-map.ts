@@ -7,10 +7,10 @@ import { fnv1a } from "./fnv1a.ts";
 const MAX_FIRST_KEYS = 131_072;
 const SHARDS = 256;
 
-/** It keeps the order of insertion only while it is small. No value may be undefined or null. */
+/** Unlike a Map, it keeps the order of insertion only while it is small, and no value may be undefined or null. */
 export class LargeMap<Value extends NonNullable<unknown>, Key extends string | number = string> {
   readonly #first = new Map<Key, Value>();
-  /** Empty until the first map is full. */
+  /** Empty until the first map is full; #shardOf() then creates them all. */
   readonly #shards: Map<Key, Value>[] = [];
   #keysInShards = 0;
   /** The position of nextInTurn(). */
@@ -72,10 +72,10 @@ export class LargeMap<Value extends NonNullable<unknown>, Key extends string | n
   #shardOf(key: Key): Map<Key, Value> {
     while (this.#shards.length < SHARDS) this.#shards.push(new Map());
 
-    // Shards of equal size would all be copied at the same moment. So the hash, from 0 to 1, is bent by a parabola: the
-    // first shard gets three times as many keys as the last.
+    // Shards of equal size would all be copied at the same moment. So the hash, from 0 to 1, is bent by a parabola. Its
+    // slope rises from 1/2 to 3/2, so the first shard gets three times as many keys as the last.
     const hash = (fnv1a(String(key), 0) >>> 0) / 2 ** 32;
-    const index = Math.floor((SHARDS * hash * (1 + hash)) / 2);
-    return this.#shards[index]!;
+    const bent = (hash * (1 + hash)) / 2;
+    return this.#shards[Math.floor(SHARDS * bent)]!;
   }
 }

@@ -1,4 +1,5 @@
-// Calls the hooks of an application that only report an event. Their errors fail no request, and end no process.
+// Guards the hooks through which an application hears of events, such as onDecision. If a hook throws or rejects, that
+// must neither fail a request nor end the process, so it becomes a warning.
 
 import { HOOKS, type InternalTelemetry, PUBLIC_HOOKS, type Warning } from "../ports/telemetry.ts";
 import { emitWarning } from "./warnings.ts";
@@ -17,12 +18,13 @@ export function guardTelemetry(hooks: InternalTelemetry): InternalTelemetry {
   if (known !== undefined) return known;
 
   const warn = hooks.onWarning && guardOnWarning(hooks.onWarning.bind(hooks));
-  const entries = HOOKS.filter((name) => hooks[name]).map((name) => {
-    if (name === "onWarning") return [name, warn];
+  const guard = (name: (typeof HOOKS)[number]) => {
+    if (name === "onWarning") return warn;
     const hook: (...args: never[]) => void = hooks[name]!.bind(hooks);
-    return [name, PUBLIC_HOOKS.includes(name) ? guardHook(name, hook, warn) : hook];
-  });
+    return PUBLIC_HOOKS.includes(name) ? guardHook(name, hook, warn) : hook;
+  };
 
+  const entries = HOOKS.filter((name) => hooks[name]).map((name) => [name, guard(name)]);
   const guarded: InternalTelemetry = Object.fromEntries(entries);
   guardedByHooks.set(hooks, guarded);
   return guarded;
@@ -56,7 +58,7 @@ export function guardHook<Arguments extends unknown[]>(
 
 /**
  * Like guardHook(), for the hook that would itself receive the failure. If it fails, both the warning and the failure
- * become process warnings.
+ * become process warnings. Each call gets a new guard, without the pause of QUIET_MS, so that no warning is lost.
  */
 export function guardOnWarning(
   onWarning: (warning: Warning) => unknown,

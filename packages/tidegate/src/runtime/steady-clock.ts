@@ -20,6 +20,7 @@ export function validateClock(field: string, clock: Clock | undefined): void {
   if (!Number.isSafeInteger(now)) throw optionError(field, expected, now);
 
   // A test may start its clock at any time. But it will hardly choose a number that is today's time in another unit.
+  // That means within 1 % of today in milliseconds, or within 2 s of it in seconds.
   const looksLikeMilliseconds = Math.abs(now / Date.now() - 1) < 0.01;
   if (looksLikeMilliseconds) throw optionError(field, expected, now, "milliseconds");
 
@@ -30,14 +31,14 @@ export function validateClock(field: string, clock: Clock | undefined): void {
 /** Returns a clock that has now(), steady() and `steppedUs`. */
 export function withSteady(clock: Clock): SteadyClock {
   if ("steppedUs" in clock) return clock as SteadyClock;
-  if (clock.steady === undefined) return deriveSteady(clock);
-  return deriveSteps(clock, clock.steady.bind(clock));
+  if (clock.steady === undefined) return completeFromNow(clock);
+  return completeFromNowAndSteady(clock, clock.steady.bind(clock));
 }
 
 /** For a clock with only now(). Each step forward is time that has passed, and each step back a change of the clock. */
-function deriveSteady(clock: Clock): SteadyClock {
+function completeFromNow(clock: Clock): SteadyClock {
   let lastUs = clock.now();
-  /** Sum of all steps back, below 0. */
+  /** Sum of all steps back: 0 or negative. `steppedUs` catches up with it once they are more than jitter. */
   let backUs = 0;
 
   const steadyClock = {
@@ -46,7 +47,8 @@ function deriveSteady(clock: Clock): SteadyClock {
     now(): number {
       const now = clock.now();
       if (now < lastUs) backUs += now - lastUs;
-      if (steadyClock.steppedUs - backUs > MAX_JITTER_US) steadyClock.steppedUs = backUs;
+      const unreportedUs = steadyClock.steppedUs - backUs;
+      if (unreportedUs > MAX_JITTER_US) steadyClock.steppedUs = backUs;
       lastUs = now;
       return now;
     },
@@ -55,7 +57,7 @@ function deriveSteady(clock: Clock): SteadyClock {
 }
 
 /** For a clock with now() and steady(). If the distance between them changes, the wall clock was set. */
-function deriveSteps(clock: Clock, steady: () => number): SteadyClock {
+function completeFromNowAndSteady(clock: Clock, steady: () => number): SteadyClock {
   const distanceAtStartUs = clock.now() - steady();
 
   const steadyClock = {

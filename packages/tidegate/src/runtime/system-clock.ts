@@ -1,5 +1,5 @@
-// The clock of this machine. It tells time that passes from changes of the wall clock, so that a changed wall clock
-// neither fills nor empties a bucket. It reads the monotonic clock, and adds an offset:
+// The clock of this machine. It distinguishes time that passes from changes of the wall clock, so that setting the
+// clock neither fills nor empties a bucket. It reads the monotonic clock, and adds an offset:
 //
 //   now()      monotonic + offsets.wallMs     follows the wall clock
 //   steady()   monotonic + offsets.steadyMs   only passes, also while the machine sleeps
@@ -31,7 +31,7 @@ export function createSystemClock(): SteadyClock {
   let nextSyncMs = performance.now() + SYNC_INTERVAL_MS;
 
   /** Updates the offsets if that is due, and returns the monotonic time to add them to. */
-  function read(): number {
+  function syncAndReadMs(): number {
     const wasFake = fakeTimers.wereOn;
     const isFake = fakeTimers.detect();
     if (isFake) return readUnderFakeTimers(wasFake ? FROZEN_MS : performance.now());
@@ -46,12 +46,14 @@ export function createSystemClock(): SteadyClock {
     return monotonicMs;
   }
 
+  /** @param oldMonotonicMs the real monotonic time at the first fake reading; FROZEN_MS at each later one. */
   function readUnderFakeTimers(oldMonotonicMs: number): number {
     offsets.jumpToDate(oldMonotonicMs, FROZEN_MS);
     clock.steppedUs = offsets.steppedUs;
     return FROZEN_MS;
   }
 
+  /** The test has removed its fake timers, so the real monotonic clock takes over again. */
   function readAfterFakeTimers(): number {
     const monotonicMs = Math.floor(performance.now());
     offsets.jumpToDate(FROZEN_MS, monotonicMs);
@@ -63,12 +65,12 @@ export function createSystemClock(): SteadyClock {
   const clock = {
     steppedUs: 0,
     now() {
-      // read() comes first, because it may change the offset.
-      const monotonicMs = read();
+      // This call comes first, because it may change the offset.
+      const monotonicMs = syncAndReadMs();
       return Math.floor((offsets.wallMs + monotonicMs) * 1_000);
     },
     steady() {
-      const monotonicMs = read();
+      const monotonicMs = syncAndReadMs();
       return Math.floor((offsets.steadyMs + monotonicMs) * 1_000);
     },
   };
@@ -77,18 +79,21 @@ export function createSystemClock(): SteadyClock {
 
 /** The differences between the monotonic clock and the two times of a system clock. */
 class Offsets {
+  /** The wall-clock time minus the monotonic time. */
   wallMs: number;
+  /** The steady time minus the monotonic time. It grows while the machine sleeps. */
   steadyMs = 0;
+  /** The sum of all *steps*: the changes of the wall clock that were not time passing. */
   steppedUs = 0;
 
-  readonly #wallAtStartMs: number;
+  readonly #wallOffsetAtStartMs: number;
   /** The machine's uptime minus the steady time. If the uptime runs ahead of that, the machine has slept. */
   #uptimeAheadMs: number;
 
   constructor(monotonic: { now(): number }) {
-    this.#wallAtStartMs = Date.now() - monotonic.now();
+    this.#wallOffsetAtStartMs = Date.now() - monotonic.now();
     this.#uptimeAheadMs = uptimeMs() - monotonic.now();
-    this.wallMs = this.#wallAtStartMs;
+    this.wallMs = this.#wallOffsetAtStartMs;
   }
 
   /**
@@ -96,14 +101,14 @@ class Offsets {
    * uptime. So if the wall clock is 60 s ahead and the uptime 45 s, the machine slept 45 s, and 15 s are a step.
    */
   syncWithWallClock(monotonicMs: number): void {
-    const trueWallMs = Date.now() - monotonicMs;
-    const jumpMs = trueWallMs - this.wallMs;
+    const newWallOffsetMs = Date.now() - monotonicMs;
+    const jumpMs = newWallOffsetMs - this.wallMs;
     if (Math.abs(jumpMs) <= MAX_DRIFT_MS) return;
 
     const sleptMs = uptimeMs() - monotonicMs - this.#uptimeAheadMs - this.steadyMs;
     if (sleptMs > MIN_SLEEP_MS) this.steadyMs += Math.min(sleptMs, Math.max(jumpMs, 0));
 
-    this.wallMs = trueWallMs;
+    this.wallMs = newWallOffsetMs;
     this.steppedUs = this.#measureStepsUs();
   }
 
@@ -129,7 +134,7 @@ class Offsets {
   }
 
   #measureStepsUs(): number {
-    return Math.round((this.wallMs - this.#wallAtStartMs - this.steadyMs) * 1_000);
+    return Math.round((this.wallMs - this.#wallOffsetAtStartMs - this.steadyMs) * 1_000);
   }
 }
 

@@ -43,14 +43,15 @@ function afterLongDelay(delayMs: number, work: () => void, options?: TimerOption
 
 const timers = nodeModule("timers") ?? globalThis;
 /** Browsers have no setImmediate(). */
-const findImmediate = (): ((work: () => void) => unknown) => timers.setImmediate ?? setTimeout;
-const immediateAtLoad = findImmediate();
+const currentSetImmediate = (): ((work: () => void) => unknown) =>
+  timers.setImmediate ?? setTimeout;
+const setImmediateAtLoad = currentSetImmediate();
 
 /** Runs work in the event loop's check phase: after all I/O callbacks of the tick, before it waits again. */
 export const systemScheduler: Scheduler = {
   afterTick(work) {
-    const immediate = findImmediate();
-    if (immediate === immediateAtLoad) {
+    const immediate = currentSetImmediate();
+    if (immediate === setImmediateAtLoad) {
       immediate(work);
       return;
     }
@@ -63,7 +64,7 @@ export const systemScheduler: Scheduler = {
       isDone = true;
       work();
     };
-    immediateAtLoad(runOnce);
+    setImmediateAtLoad(runOnce);
     immediate(runOnce);
   },
 };
@@ -79,15 +80,16 @@ function maxHeapBytes(): number {
   return nodeModule("v8")?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
 }
 
-/** Returns the default bound of a structure that grows with the traffic: 128 MiB, or less with a small heap. */
+/** Returns the default bound of a structure that grows with the traffic: 128 MiB, at most an eighth of the heap. */
 export function defaultMaxBytes(): number {
-  return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
+  return Math.min(128 * 1_024 * 1_024, Math.floor(maxHeapBytes() / 8));
 }
 
 /** Characters of an id, five random bits each. */
 const ID_LENGTH = 25;
 /** Random bytes for 160 ids, because each call for more is slow. */
 const randomBytes = new Uint8Array(160 * ID_LENGTH);
+/** At first all count as used, so that the first id fetches them. */
 let usedBytes = randomBytes.length;
 /** Reused for each id. */
 const charCodes: number[] = [];

@@ -83,32 +83,33 @@ export function createWarningTelemetry(
   messages = STORE_MESSAGES,
 ): InternalTelemetry {
   const outages = new OutageReporter(clock, warn, messages);
-  let overloadQuietUntil = Number.NEGATIVE_INFINITY;
+  let overloadQuietUntilUs = Number.NEGATIVE_INFINITY;
 
   return {
     onWarning: warn,
     onCircuitChange: (change) => outages.onCircuitChange(change),
     shed() {
-      if (clock.steady() < overloadQuietUntil) return;
-      overloadQuietUntil = clock.steady() + QUIET_US;
+      if (clock.steady() < overloadQuietUntilUs) return;
+      overloadQuietUntilUs = clock.steady() + QUIET_US;
       warn(OVERLOADED);
     },
   };
 }
 
 /**
- * A store has a circuit breaker for each server and timeout, and each opens again after every failed probe. This class
- * turns all those changes into two warnings: one when the outage begins, and one when the last circuit has closed.
+ * A store has a circuit breaker for each server and timeout. A circuit is open while its server is unavailable, and
+ * opens anew after every failed probe. This class turns all those changes into two warnings: one when the outage
+ * begins, and one when the last circuit has closed.
  */
 class OutageReporter {
   readonly #clock: SteadyClock;
   readonly #warn: (warning: Warning) => void;
   readonly #messages: OutageMessages;
   /** For each circuit that is not closed: when it last opened. */
-  readonly #openedAt = new Map<string, number>();
+  readonly #openedAtUs = new Map<string, number>();
   /** Whether the present outage has had its warning. */
   #isReported = false;
-  #quietUntil = Number.NEGATIVE_INFINITY;
+  #quietUntilUs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: SteadyClock, warn: (warning: Warning) => void, messages: OutageMessages) {
     this.#clock = clock;
@@ -125,24 +126,25 @@ class OutageReporter {
   }
 
   #onOpen(circuit: string, { node, reason, roundTripMs }: CircuitChange): void {
-    const isNewOutage = this.#openedAt.size === 0;
+    const isNewOutage = this.#openedAtUs.size === 0;
     if (isNewOutage) this.#isReported = false;
-    this.#openedAt.set(circuit, this.#clock.steady());
+    this.#openedAtUs.set(circuit, this.#clock.steady());
 
-    // A store that is only slow has a warning of its own.
-    if (roundTripMs !== undefined) return;
+    // A change has a round trip only if the store is slow but answers. That has a warning of its own.
+    const isOnlySlow = roundTripMs !== undefined;
+    if (isOnlySlow) return;
     // An outage that begins in the quiet time is not lost: the next failed probe after that time reports it.
-    if (this.#isReported || this.#clock.steady() < this.#quietUntil) return;
+    if (this.#isReported || this.#clock.steady() < this.#quietUntilUs) return;
 
     this.#isReported = true;
-    this.#quietUntil = this.#clock.steady() + QUIET_US;
+    this.#quietUntilUs = this.#clock.steady() + QUIET_US;
     const message = this.#messages.unavailable(node, reason);
     this.#warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message });
   }
 
   #onClose(circuit: string): void {
-    this.#openedAt.delete(circuit);
-    if (this.#openedAt.size > 0 || !this.#isReported) return;
+    this.#openedAtUs.delete(circuit);
+    if (this.#openedAtUs.size > 0 || !this.#isReported) return;
 
     this.#isReported = false;
     this.#warn({ code: "TIDEGATE_STORE_BACK", message: this.#messages.back });
@@ -150,8 +152,8 @@ class OutageReporter {
 
   /** Limiters may share these hooks, and a limiter that closes during an outage never reports its end. */
   #forgetAbandoned(): void {
-    for (const [circuit, openedAt] of this.#openedAt) {
-      if (this.#clock.steady() - openedAt > ABANDONED_US) this.#openedAt.delete(circuit);
+    for (const [circuit, openedAtUs] of this.#openedAtUs) {
+      if (this.#clock.steady() - openedAtUs > ABANDONED_US) this.#openedAtUs.delete(circuit);
     }
   }
 }

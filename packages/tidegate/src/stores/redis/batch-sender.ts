@@ -34,7 +34,7 @@ export interface BatchOptions {
   readonly clock: Clock;
 }
 
-interface Server {
+interface RedisAccess {
   readonly commands: RedisCommands;
   readonly calls: ScriptCalls;
   readonly shards: Shards;
@@ -45,19 +45,19 @@ interface Server {
 type Group = string | number | undefined;
 
 export class BatchSender {
-  readonly #server: Server;
+  readonly #redis: RedisAccess;
   readonly #options: BatchOptions;
   readonly #inFlight = new InFlight();
 
   #unsent = new Map<Group, ScriptBatch>();
   #isFlushScheduled = false;
-  /** Shared by the calls of the present tick, so that one that leaves early can count its timeout from the end. */
+  /** All calls of the present tick share this object. flush() sets its end, from which their timeouts count. */
   #tick: Tick = { endedAt: 0 };
   /** Number of commands at which the batches leave before the end of their tick, if Redis is idle. */
   #earlySendThreshold = Number.POSITIVE_INFINITY;
 
-  constructor(server: Server, options: BatchOptions) {
-    this.#server = server;
+  constructor(redis: RedisAccess, options: BatchOptions) {
+    this.#redis = redis;
     this.#options = options;
   }
 
@@ -70,10 +70,11 @@ export class BatchSender {
     if (inFlight.isOverloaded) throw OVERLOADED;
 
     const { nameOf, maxBatch, clock } = this.#options;
-    const group = this.#server.shards.groupOf?.(nameOf(policy.name, key));
+    const group = this.#redis.shards.groupOf?.(nameOf(policy.name, key));
     const batch = this.#collect(group, policy, key, pending);
 
-    if (inFlight.isIdle && inFlight.commands >= this.#earlySendThreshold) {
+    const shouldSendEarly = inFlight.isIdle && inFlight.commands >= this.#earlySendThreshold;
+    if (shouldSendEarly) {
       this.#sendAll(this.#tick, clock.now());
     } else if (batch.size >= maxBatch) {
       this.#unsent.delete(group);
@@ -107,12 +108,13 @@ export class BatchSender {
   #collect(group: Group, policy: Policy, key: string, pending: Pending): ScriptBatch {
     const earlier = this.#unsent.get(group);
     const sizeBefore = earlier?.size ?? 0;
+    // add() refuses the command if the batch has its key under other limits.
     if (earlier?.add(policy, key, pending)) {
       this.#inFlight.addCommands(earlier.size - sizeBefore);
       return earlier;
     }
 
-    const batch = new ScriptBatch(this.#options.nameOf, this.#server.shards.groupOf);
+    const batch = new ScriptBatch(this.#options.nameOf, this.#redis.shards.groupOf);
     batch.add(policy, key, pending);
     // The earlier batch must leave first, so that the commands of a key keep their order.
     if (earlier !== undefined) this.#sendWhenConnected(earlier, this.#tick);
@@ -125,14 +127,14 @@ export class BatchSender {
   }
 
   #sendAll(tick: Tick, nowUs: number): void {
-    const { commands, readiness } = this.#server;
+    const { commands, readiness } = this.#redis;
     const batches = this.#unsent;
     this.#isFlushScheduled = false;
     if (batches.size === 0) return;
 
     const releaseWrites = batches.size > 1 ? commands.holdWrites?.() : undefined;
-    // Not clear(): V8 links the old table of a map to its next one. Once one table has reached the old generation, it
-    // keeps every later batch alive through the collections of young garbage, which then took 10 ms each.
+    // For speed, the map is replaced instead of cleared. V8 links the old table of a cleared map to its next one, so an
+    // old table would keep every later batch alive, and each collection of young garbage took 10 ms.
     this.#unsent = new Map();
 
     // For speed, the batches share one test of the connection and one reading of the clock.
@@ -154,7 +156,7 @@ export class BatchSender {
     const { clock } = this.#options;
     this.#inFlight.beginCall();
 
-    const connecting = this.#server.readiness.connecting();
+    const connecting = this.#redis.readiness.connecting();
     if (connecting === undefined) {
       void this.#call(batch, tick, clock.now());
     } else {
@@ -166,17 +168,18 @@ export class BatchSender {
   }
 
   /** Calls the script, answers or rejects all commands of the batch, and ends its call. Never rejects. */
-  async #call(batch: ScriptBatch, tick: Tick, askedAt: number): Promise<void> {
-    const { calls, shards } = this.#server;
+  async #call(batch: ScriptBatch, tick: Tick, askedAtUs: number): Promise<void> {
+    const { calls, shards } = this.#redis;
     try {
       if (!shards.isKnown) {
-        const timeout = { askedAt, timeoutMs: batch.timeoutMs, tick };
+        const timeout = { askedAt: askedAtUs, timeoutMs: batch.timeoutMs, tick };
         await shards.find().then(() => calls.requireTime(timeout));
       }
 
-      if (batch.groupOf === shards.groupOf) {
-        const reply = await calls.sendBatch(batch, askedAt, tick);
-        shards.refresh(askedAt);
+      const isGroupedCorrectly = batch.groupOf === shards.groupOf;
+      if (isGroupedCorrectly) {
+        const reply = await calls.sendBatch(batch, askedAtUs, tick);
+        shards.refresh(askedAtUs);
         batch.resolve(reply);
       } else {
         this.#regroup(batch);
@@ -188,7 +191,7 @@ export class BatchSender {
   }
 
   #fail(batch: ScriptBatch, error: unknown): void {
-    batch.reject(isBug(error) ? error : storeUnavailable(error, this.#server.commands.cluster));
+    batch.reject(isBug(error) ? error : storeUnavailable(error, this.#redis.commands.cluster));
     this.#inFlight.endCall(batch.size);
   }
 

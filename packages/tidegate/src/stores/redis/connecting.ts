@@ -12,7 +12,7 @@ import { CALL_TIMEOUT_MS, CONNECTING_MS } from "./timeouts.ts";
 
 const MAX_ROUNDS = CONNECTING_MS / CALL_TIMEOUT_MS;
 
-/** Calls `onConnected` once the connection works. It may go on to prepare more, but being slow no longer fails it. */
+/** One attempt. It calls `onConnected` once the connection works. Its steps after that may be slow without failing. */
 type Prepare = (onConnected: () => void) => Promise<void>;
 
 interface ConnectingOptions {
@@ -28,11 +28,12 @@ interface ConnectingOptions {
 export class Connecting {
   /** Settles when the rounds have ended. Undefined after that, and before the first begin(). */
   pending: Promise<void> | undefined;
+  /** Whether begin() was ever called. */
   hasBegun = false;
 
   readonly #options: ConnectingOptions;
   /** Whether begin() was called during the present attempt. */
-  #isOutdated = false;
+  #needsNewAttempt = false;
 
   constructor(options: ConnectingOptions) {
     this.#options = options;
@@ -41,7 +42,7 @@ export class Connecting {
   /** Begins an attempt. If one is in flight, its connection may be gone already, so another follows it. */
   begin(): void {
     if (this.pending !== undefined) {
-      this.#isOutdated = true;
+      this.#needsNewAttempt = true;
       return;
     }
 
@@ -57,13 +58,13 @@ export class Connecting {
     let rounds = 0;
 
     while (true) {
-      // This timer starts after that of the attempt's ping. So the ping fails first, and its error has the reason.
+      // The attempt's ping has the same timeout, but started earlier. So it fails first, and its error has the reason.
       await waitAtMost(CALL_TIMEOUT_MS, timer, attempt.ended);
       rounds += 1;
 
-      const needsRound = this.#isOutdated || (isStart && attempt.isConnecting);
-      if (!needsRound || rounds === MAX_ROUNDS) break;
-      if (this.#isOutdated) attempt = this.#beginAttempt(reconnect);
+      const needsAnotherRound = this.#needsNewAttempt || (isStart && attempt.isConnecting);
+      if (!needsAnotherRound || rounds === MAX_ROUNDS) break;
+      if (this.#needsNewAttempt) attempt = this.#beginAttempt(reconnect);
     }
     this.pending = undefined;
 
@@ -76,7 +77,7 @@ export class Connecting {
   }
 
   #beginAttempt(prepare: Prepare): Attempt {
-    this.#isOutdated = false;
+    this.#needsNewAttempt = false;
     return new Attempt(prepare);
   }
 }

@@ -22,6 +22,7 @@ export function describeRedisFault(cause: unknown, cluster: boolean): string {
 }
 
 interface KnownFault {
+  /** Tests the error's message. It may come from Redis, from a client, or from Tidegate's own connection. */
   readonly matches: (reason: string, cluster: boolean) => boolean;
   readonly remedy: string;
 }
@@ -30,6 +31,7 @@ interface KnownFault {
 const KNOWN_FAULTS: readonly KnownFault[] = [
   // The URL or the client does not fit the server.
   {
+    // "MOVED 3999 10.0.0.2:6379"
     matches: (reason, cluster) => !cluster && /^(MOVED|ASK|CROSSSLOT|CLUSTERDOWN)\b/.test(reason),
     remedy: "it is a Redis Cluster node; use a redis+cluster:// URL or a Cluster client",
   },
@@ -47,6 +49,7 @@ const KNOWN_FAULTS: readonly KnownFault[] = [
     remedy: "it is a replica; if this persists, use the URL of the primary",
   },
   {
+    // From reconnecting-client.ts: "SELECT 20 failed: ERR DB index is out of range".
     matches: (reason) => /\bSELECT \d+ failed: (?!NOAUTH|NOPERM|LOADING)/.test(reason),
     remedy:
       "the server has no such database; remove the number from the url, and set a prefix instead",
@@ -85,6 +88,7 @@ const KNOWN_FAULTS: readonly KnownFault[] = [
     remedy: "the client is not connected; call its connect()",
   },
   {
+    // From replicas.ts: "0 of 1 replicas confirmed the write within 80 ms".
     matches: (reason) => reason.includes(" replicas confirmed the write "),
     remedy: "a replica is down or slow; see `redis-cli INFO replication`",
   },

@@ -3,6 +3,8 @@
 // - at the start;
 // - after the server has closed a working connection, as it does with an idle one;
 // - after this process was frozen, because its connection may have died meanwhile.
+//
+// A *shard* is one of several servers that divide the keys: a node of a Cluster, or a server behind a proxy.
 
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
@@ -91,16 +93,17 @@ export class Readiness {
   /** Like #connect(), for a later attempt. It pings the shards only if the client has a connection to each. */
   async #reconnect(onConnected: () => void): Promise<void> {
     const { commands, shards, pinger } = this.#options;
-    const hasNodes = namesClusterNodes(commands);
+    const isClusterClient = namesClusterNodes(commands);
 
-    // If the nodes are known already, the pings to each of them below are enough.
-    if (!hasNodes || !pinger.knowsServers) await this.#waitForAnswer();
+    // If the nodes are known already, the pings to each of them below show whether Redis answers.
+    const knowsNodes = isClusterClient && pinger.knowsServers;
+    if (!knowsNodes) await this.#waitForAnswer();
     await shards.find();
     onConnected();
-    if (!hasNodes) return;
+    if (!isClusterClient) return;
 
-    // A Cluster client of the application keeps the pings in its queue even if it fails to reconnect. whenReady()
-    // rejects in that case.
+    // If a Cluster client of the application fails to reconnect, it keeps the pings in its queue, and they would never
+    // end. So they are first awaited through whenReady(), which rejects in that case.
     const pingsToAllNodes = this.#connectToShards();
     await commands.whenReady?.(() => pingsToAllNodes);
     await pingsToAllNodes;

@@ -3,11 +3,11 @@
 import type { Warning } from "../../ports/telemetry.ts";
 import { outsideRequest } from "../../runtime/outside-request.ts";
 
-/** Sends the store's commands through any client. */
+/** Sends the store's commands through any client. An adapter leaves out the methods that its client cannot support. */
 export interface RedisCommands {
   /** Whether keys of different slots may be on different servers. */
   readonly cluster: boolean;
-  /** Whether all commands for a server use one connection, in order, also commands without a key. WAIT needs that. */
+  /** Whether all commands for a server use one connection, in order, even those without a key, such as WAIT. */
   readonly ordered: boolean;
   /** Whether there is no connection to keep, and the process may stop between two requests. */
   readonly isServerless?: boolean;
@@ -24,8 +24,9 @@ export interface RedisCommands {
   /** Like `send`, but the strings of the reply are Buffers. Without it, the script does not pack its reply. */
   sendForBytes?: RedisCommands["send"] | undefined;
   /**
-   * Sets a step that follows each call which a Cluster has redirected or repeated. Such a call has run after later
-   * commands, and maybe on another node. So the WAIT behind it did not cover it, and the step sends a new one.
+   * For the option `replicas`, under which a WAIT follows each call, so that replicas confirm its writes. If a Cluster
+   * redirects or repeats a call, it runs after its WAIT, and maybe on another node. The adapter then runs `step`, which
+   * sends a new WAIT.
    */
   afterRepeat?(step: AfterRepeat): void;
   /** Holds back commands until the returned function is called. Each connection then writes its own at once. */

@@ -58,8 +58,10 @@ export class RedisStore implements RemoteStore {
   readonly isServerless: boolean;
   /** Whether the client names the nodes of a Cluster. Servers that it cannot see count as one. */
   readonly isCluster: boolean;
+  // Only the stores on a database need these two.
   readonly restsWhenIdle = false;
   readonly busyAnswers = 0;
+  /** Measured once, after the first reply. */
   roundTripMs: number | undefined;
   /** Whether the last user has closed the connection. The store cannot be used again then. */
   closed = false;
@@ -86,6 +88,7 @@ export class RedisStore implements RemoteStore {
     this.#commands = commands;
     this.#settings = settings;
 
+    // What the store finds out about Redis: its shards, its settings, and whether it loses data.
     const shards = new Shards(commands, warn, settings.proxy);
     const inspectServer = createInspector(commands, clock, warn);
     const dataWatch = settings.watchesData
@@ -94,6 +97,7 @@ export class RedisStore implements RemoteStore {
     this.#shards = shards;
     this.#dataWatch = dataWatch;
 
+    // The way of a command to Redis: the sender batches it, waits for readiness, and passes it to the script calls.
     const onFirstReply = async (key: string) => {
       if (this.isServerless) void warnOfOtherVersion(commands, prefix, warn);
       this.roundTripMs = await inspectServer(key);

@@ -1,5 +1,6 @@
 // Waits until replicas have confirmed every write. Redis replicates asynchronously, so without this a failover may
-// forget the last counts.
+// forget the last counts. The Redis command WAIT does that: it blocks its connection until enough replicas have all
+// earlier writes of that connection, or until its timeout, and returns their number.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
 import { slotOf } from "./protocol/key.ts";
@@ -7,8 +8,8 @@ import type { RedisCommands } from "./redis-commands.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */
 const REPLICAS_SHARE = 0.8;
-/** A probe has a whole second. If its WAIT took most of that, it would block the connection for the next probe. */
-const MAX_WAIT_MS = 250;
+/** A ping has a whole second. If its WAIT took most of that, it would block the connection for the next ping. */
+const MAX_REPLICAS_MS = 250;
 
 /** A WAIT command that has not been sent yet, so that more calls can join it. */
 interface PlannedWait {
@@ -85,7 +86,8 @@ export class ReplicatedCommands implements RedisCommands {
 
     const wait: PlannedWait = {
       timeoutMs,
-      // All calls of the tick are sent before the next microtask, so the WAIT comes after them.
+      // All calls of the tick are sent before the next microtask, so the WAIT comes after them. By then, they have
+      // raised `wait.timeoutMs` to its final value.
       confirmed: Promise.resolve().then(() => {
         this.#plannedByServer.delete(server);
         return this.#sendWait((args) => this.#commands.send(key, args, waitMs), wait.timeoutMs);
@@ -96,6 +98,7 @@ export class ReplicatedCommands implements RedisCommands {
     return wait.confirmed;
   }
 
+  /** Makes schedulerAfter() hold its work until this WAIT has ended, with or without success. */
   #trackAsLastWait(confirmed: Promise<void>): void {
     const ended = confirmed
       .catch(() => undefined)
@@ -116,5 +119,5 @@ export class ReplicatedCommands implements RedisCommands {
 }
 
 function timeForReplicas(callMs: number): number {
-  return Math.min(Math.ceil(callMs * REPLICAS_SHARE), MAX_WAIT_MS);
+  return Math.min(Math.ceil(callMs * REPLICAS_SHARE), MAX_REPLICAS_MS);
 }

@@ -1,7 +1,8 @@
 // Sends calls of Lua scripts to Redis, and reports each to the telemetry. A call is repeated only if Redis has
 // certainly done nothing, which is so in two cases:
 // - Redis does not have the script yet. The call then carries the script's text instead of its hash.
-// - The call describes the calendar windows for a time that is too far from Redis' own.
+// - The call has the wrong calendar windows. Lua has no time zones, so a call brings the boundaries of days and months
+//   around the time that it expects Redis to have. If Redis' clock is too far from that, the script does nothing.
 
 import { isBug } from "../../errors.ts";
 import { messageOf } from "../../platform/message-of.ts";
@@ -20,10 +21,12 @@ import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 
 /** Attempts for a call whose calendar windows do not contain Redis' time. */
 const CALENDAR_TRIES = 3;
+/** The keys of a call follow the command, the script or its hash, and their number. */
+const FIRST_KEY_INDEX = 3;
 /** The script appends this to its reply if it has met a count that it cannot read. */
 const UNREADABLE_COUNT_MARK = "!?";
 
-const UNREADABLE_COUNT: Warning = {
+const UNREADABLE_COUNT_WARNING: Warning = {
   code: "TIDEGATE_OTHER_VERSION",
   message:
     "Redis has a count that this version of Tidegate cannot read, such as one from a newer algorithm. That count " +
@@ -68,7 +71,7 @@ export class ScriptCalls {
   readonly #options: ScriptCallsOptions;
   readonly #loads = new ScriptLoads();
   /** Redis' clock minus this node's clock, as of the last reply. */
-  #aheadUs = 0;
+  #redisAheadUs = 0;
   #hasHadReply = false;
   #hasWarnedOfUnreadable = false;
 
@@ -83,7 +86,7 @@ export class ScriptCalls {
     const mayPack = commands.sendForBytes !== undefined;
 
     for (let tries = 1; ; tries += 1) {
-      const args = batch.write(script.sha, askedAt + this.#aheadUs, mayPack);
+      const args = batch.write(script.sha, askedAt + this.#redisAheadUs, mayPack);
       const call: ScriptCall = { operation: "evalsha", askedAt, timeoutMs, tick, args };
       const reply = this.#readBatchReply(call, await this.#send(call));
 
@@ -102,7 +105,7 @@ export class ScriptCalls {
       const reply = await this.#send(call);
       this.#recordResult(call, "ok");
       // The ping that opens a connection brings the time, so that the first checks need not be repeated.
-      if (Array.isArray(reply)) this.#aheadUs = Number(reply[0]) - askedAt || 0;
+      if (Array.isArray(reply)) this.#redisAheadUs = Number(reply[0]) - askedAt || 0;
       return reply;
     } catch (error) {
       throw isBug(error) ? error : storeUnavailable(error, this.#options.commands.cluster);
@@ -146,6 +149,7 @@ export class ScriptCalls {
       // A late ping does no harm, and the process may have been frozen while it connected.
       if (call.operation !== "ping") this.requireTime(call);
 
+      // If another call has brought the script to this server meanwhile, the hash is enough for the next attempt.
       const server = this.serverOf(firstKeyOf(call));
       if (!this.#loads.hasLoadSince(server, loadAtSend)) {
         this.#loads.add(server);
@@ -160,12 +164,12 @@ export class ScriptCalls {
 
     const reply = readRawReply(rawReply);
     if (!Number.isSafeInteger(reply[0])) throw new Error("the script returned no time");
-    this.#aheadUs = Number(reply[0]) - call.askedAt;
+    this.#redisAheadUs = Number(reply[0]) - call.askedAt;
 
     const lastItem: unknown = reply[reply.length - 1];
     if (lastItem !== UNREADABLE_COUNT_MARK) return reply;
 
-    if (!this.#hasWarnedOfUnreadable) this.#options.listeners.warn(UNREADABLE_COUNT);
+    if (!this.#hasWarnedOfUnreadable) this.#options.listeners.warn(UNREADABLE_COUNT_WARNING);
     this.#hasWarnedOfUnreadable = true;
     return reply.slice(0, -1);
   }
@@ -199,5 +203,5 @@ function isScriptMissing({ args }: ScriptCall, error: unknown): boolean {
 }
 
 function firstKeyOf({ args }: ScriptCall): string {
-  return args[3]!;
+  return args[FIRST_KEY_INDEX]!;
 }

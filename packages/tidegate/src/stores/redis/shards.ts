@@ -3,6 +3,8 @@
 // - A Cluster rejects keys of different slots.
 // - A proxy that shards Redis accepts them, but runs the script on the server of its first key. The other keys would be
 //   counted on the wrong server. Such a proxy looks like a single Redis, so only a test can reveal it.
+//
+// A *hash tag* is the text in the first braces of a key. A Cluster places a key by that text alone, as most proxies do.
 
 import { createHash } from "node:crypto";
 import { messageOf } from "../../platform/message-of.ts";
@@ -16,6 +18,8 @@ import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 
 /** A proxy can get more servers while the connection to it stays open, so the test is repeated. */
 const TEST_INTERVAL_US = 60_000_000;
+/** A shard with a fifth of the keys gets none of this many hash tags in only one case of a thousand. */
+const SPREAD_TAG_COUNT = 32;
 
 /** Returns a name for the server that runs it. The first call on a server leaves its own key there as that name. */
 const NAME_SERVER = `
@@ -50,37 +54,37 @@ export class Shards {
   readonly #commands: RedisCommands;
   readonly #warn: (warning: Warning) => void;
   /** Undefined if no test is needed. */
-  readonly #proxy: ShardOptions | undefined;
+  readonly #proxyTest: ShardOptions | undefined;
   /** The start of the present interval between two tests. Undefined before the first refresh(). */
-  #intervalBeganAt: number | undefined;
+  #intervalBeganAtUs: number | undefined;
   #runningTest: Promise<unknown> | undefined;
 
   /** @param proxy left out if there can be no proxy. */
   constructor(commands: RedisCommands, warn: (warning: Warning) => void, proxy?: ShardOptions) {
     this.#commands = commands;
     this.#warn = warn;
-    this.#proxy = commands.cluster ? undefined : proxy;
+    this.#proxyTest = commands.cluster ? undefined : proxy;
     this.groupOf = commands.cluster ? slotOf : undefined;
-    this.isKnown = this.#proxy === undefined;
+    this.isKnown = this.#proxyTest === undefined;
   }
 
   /** Resolves when the groups are known. Rejects if Redis does not answer. */
   async find(): Promise<void> {
-    if (this.isKnown || this.#proxy === undefined) return;
+    if (this.isKnown || this.#proxyTest === undefined) return;
 
-    await this.#joinTest(this.#proxy);
+    await this.#joinTest(this.#proxyTest);
     if (!this.isKnown) throw new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
   }
 
   /** Repeats the test in the background, once a minute, until it finds shards. The first call starts that minute. */
   refresh(nowUs: number): void {
-    const proxy = this.#proxy;
+    const proxy = this.#proxyTest;
     const mayFindShards = proxy !== undefined && this.groupOf === undefined;
     if (!mayFindShards) return;
 
-    this.#intervalBeganAt ??= nowUs;
-    if (Math.abs(nowUs - this.#intervalBeganAt) < TEST_INTERVAL_US) return;
-    this.#intervalBeganAt = nowUs;
+    this.#intervalBeganAtUs ??= nowUs;
+    if (Math.abs(nowUs - this.#intervalBeganAtUs) < TEST_INTERVAL_US) return;
+    this.#intervalBeganAtUs = nowUs;
 
     // If the test fails, the last result stays.
     this.#joinTest(proxy).catch(() => undefined);
@@ -116,12 +120,9 @@ export class Shards {
   }
 }
 
-/**
- * Returns hash tags that reach all shards: a shard with a fifth of the keys gets none of them in one case of a
- * thousand. They are hashes themselves, because some proxies send similar keys to the same server.
- */
+/** Returns hash tags that reach all shards. They are hashes, because some proxies send similar keys to one server. */
 export function spreadTags(): string[] {
-  return Array.from({ length: 32 }, (_, index) =>
+  return Array.from({ length: SPREAD_TAG_COUNT }, (_, index) =>
     createHash("sha1").update(`${index}`).digest("hex"),
   );
 }
@@ -142,10 +143,11 @@ async function isSurelyOneServer(commands: RedisCommands, prefix: string): Promi
 
   const written = sendWithKeys("EVAL", SET_ALL, `${keys.length}`);
   if (!commands.ordered) await written;
-  const deleted = await sendWithKeys("DEL");
+  const countOrError = await sendWithKeys("DEL");
 
-  if (messageOf(deleted).startsWith("no connection")) throw storeUnavailable(deleted, false);
-  return Number(deleted) === keys.length;
+  const hasNoConnection = messageOf(countOrError).startsWith("no connection");
+  if (hasNoConnection) throw storeUnavailable(countOrError, false);
+  return Number(countOrError) === keys.length;
 }
 
 /** Runs a script for each of many keys, which `keyFor` forms, and returns whether different servers have answered. */

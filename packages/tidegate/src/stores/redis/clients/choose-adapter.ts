@@ -34,6 +34,7 @@ export function adaptClient(client: RedisClient): RedisCommands {
   const known = adapters.get(client);
   if (known !== undefined) return known;
 
+  // Of the supported clients, only ioredis has call().
   const findWarnings = () => ("call" in client ? findIoredisRisks(client) : []);
   const commands = {
     ...sendOutsideRequests(chooseAdapter(client)),
@@ -58,7 +59,7 @@ function chooseAdapter(client: RedisClient): RedisCommands {
   });
 }
 
-/** Returns the option `keyPrefix` of a client, unless the client adds it to the store's commands itself. */
+/** Returns the `keyPrefix` of a client, if the store must add it to its keys; "" if it has none, or adds it itself. */
 export function keyPrefixOf(client: Partial<IoredisLike> & { _keyPrefix?: unknown }): string {
   // The store builds the commands for ioredis itself, so they bypass the client's prefix.
   if (findCommandClass(client)) return String(client.options?.keyPrefix ?? "");

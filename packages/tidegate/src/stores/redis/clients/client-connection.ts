@@ -61,6 +61,7 @@ export function followConnection(
     attempt = undefined;
   }
 
+  /** @param connected cuts the pause between two pings short. */
   async function pingUntilReady(
     ping: () => Promise<void>,
     connected: Promise<void>,
@@ -81,6 +82,7 @@ export function followConnection(
     async whenReady(ping) {
       attempt ??= withResolvers();
       const connected = attempt.promise;
+      // Whichever comes first: the answer to a ping, or the client's own event.
       await Promise.race([pingUntilReady(ping, connected), connected]);
     },
     watch(events) {

@@ -41,7 +41,7 @@ const MAY_REPEAT = {
 };
 
 export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
-  const sending = { ...sendThrough(ioredis), holdWrites: () => corkAll(ioredis) };
+  const sending = { ...createSendMethods(ioredis), holdWrites: () => corkAll(ioredis) };
   rejectLostCalls(withInternals(ioredis));
 
   if (ioredis.isCluster !== true) return { ...sending, cluster: false, ordered: true };
@@ -63,10 +63,10 @@ export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
 }
 
 /**
- * Returns the functions that send through a client of ioredis. They create its commands themselves, and so skip its
- * automatic pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
+ * Returns send() and sendForBytes() for a client. They create its commands themselves, and so skip its automatic
+ * pipelines: those fail with Buffers, and with the scripts of a Cluster in ioredis 5.4.
  */
-function sendThrough(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
+function createSendMethods(ioredis: IoredisLike): Pick<RedisCommands, "send" | "sendForBytes"> {
   const CommandClass = findCommandClass(ioredis);
   if (CommandClass === undefined) {
     // A wrapper offers only call(). The name is in lower case, or older versions would not add their `keyPrefix`.
@@ -85,16 +85,17 @@ function createSend(
   CommandClass: typeof Command,
   replyEncoding: ReplyEncoding,
 ): RedisCommands["send"] {
-  const nodesUsePipelines =
+  const hasAutoPipelining =
     (client as Cluster).options?.redisOptions?.enableAutoPipelining === true;
 
   return (key, args, waitMs) => {
     const command = createCommand(CommandClass, args, replyEncoding);
     // ioredis 5 finds no key in a command in upper case, and would ask any node.
     if (client.isCluster) command.getSlot = () => slotOf(key);
+    // Without a connection, the client queues the command. It must not be sent after its caller has given up.
     expireInIoredis(client, command, waitMs);
 
-    const reply = nodesUsePipelines
+    const reply = hasAutoPipelining
       ? sendWithAsking(client as Cluster, command)
       : client.sendCommand(command);
     return reply as Promise<unknown>;

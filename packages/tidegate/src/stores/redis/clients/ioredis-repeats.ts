@@ -1,4 +1,6 @@
-// Corrects how an application's ioredis client sends a call again: after a lost reply, and while a slot moves.
+// ioredis sends a call again in two situations, and this file corrects both for an application's client:
+// - After a lost reply, the call must not be repeated, because it may have been charged already.
+// - While a Cluster moves the call's slot to another node, the repetition must be announced to that node in time.
 
 import type { Cluster, Command, Redis } from "ioredis";
 import { SCRIPT } from "../script.ts";
@@ -26,9 +28,10 @@ export function rejectLostCalls(client: AnyClient): void {
   }
 
   // Our listener must run before that of ioredis, which moves the unanswered commands to the next connection.
-  const watch = () => client.stream?.prependOnceListener("close", () => rejectUnanswered(client));
-  watch();
-  client.on?.("connect", watch);
+  const rejectOnClose = () =>
+    client.stream?.prependOnceListener("close", () => rejectUnanswered(client));
+  rejectOnClose();
+  client.on?.("connect", rejectOnClose);
 }
 
 /** Takes the store's commands out of the queue. It rotates the queue once, so the application's keep their order. */

@@ -1,4 +1,7 @@
 // Sends the store's commands through an application's client of the package `redis`.
+//
+// The types below describe only what the store needs of each kind of client. Parameters whose types differ between
+// the versions of the package are declared as `never`, so that every version fits.
 
 import { invalid } from "../../../options/problem.ts";
 import { slotOf } from "../protocol/key.ts";
@@ -43,8 +46,8 @@ export function adaptNodeRedis(client: NodeRedisClient): RedisCommands {
   return adaptClientOrPool(client);
 }
 
-/** The argument `isReadonly` of sendCommand(). With false, the command goes to the primary. */
-const IS_READONLY = false;
+/** The argument `isReadonly` of sendCommand(). The script writes, so it must run on the primary. */
+const NOT_READONLY = false;
 
 function adaptSentinel(client: NodeRedisSentinelLike): RedisCommands {
   return {
@@ -52,7 +55,7 @@ function adaptSentinel(client: NodeRedisSentinelLike): RedisCommands {
     ordered: false,
     send: (_key, args, waitMs) =>
       expireInNodeRedis(undefined, waitMs, (options) =>
-        client.sendCommand(IS_READONLY, args, options),
+        client.sendCommand(NOT_READONLY, args, options),
       ),
   };
 }
@@ -64,7 +67,7 @@ function adaptCluster(client: NodeRedisClusterLike): RedisCommands {
     send(key, args, waitMs) {
       const connection = client.slots[slotOf(key)]?.master?.client;
       return expireInNodeRedis(connection, waitMs, (options) =>
-        client.sendCommand(key, IS_READONLY, args, options),
+        client.sendCommand(key, NOT_READONLY, args, options),
       );
     },
     nodeOf: (slot) => client.slots[slot]?.master?.address ?? "",

@@ -1,5 +1,6 @@
 // An application's client queues commands while it has no connection, and sends them after the outage. By then, the
-// callers of those checks have got another answer, so the commands must expire in the queue.
+// callers of those checks have got another answer, so the commands must expire in the queue. Each package needs its own
+// way: ioredis cannot remove a command, so a harmless one is written in its place; `redis` takes an abort signal.
 
 import type { Cluster, Command, Redis } from "ioredis";
 import { afterSteps } from "../../../ports/timer.ts";
@@ -9,14 +10,14 @@ import { NO_OP_COMMAND } from "../connection/abandonable-command.ts";
 /** Makes a command expire after `waitMs` in the offline queue. Call it before ioredis gets the command. */
 export function expireInIoredis(client: Redis | Cluster, command: Command, waitMs: number): void {
   // A command that is written at once needs no timer, which would slow it down.
-  const node = client.isCluster ? findNode(client as Cluster, command) : (client as Redis);
+  const node = client.isCluster ? findClientOfSlot(client as Cluster, command) : (client as Redis);
   const isWrittenAtOnce =
     client.status === "ready" && node?.status === "ready" && node.stream?.writable;
   if (isWrittenAtOnce) return;
 
   const cancel = afterSteps(systemTimer, waitMs, () => {
-    // The command is rejected only when ioredis tries to write it. If it were rejected now, the next probe would follow
-    // it into the queue, and a long outage would fill that with probes.
+    // ioredis calls toWritable() when it takes the command out of the queue, and only then is it rejected. If it were
+    // rejected now, the store's next ping would follow it into the queue, and a long outage would fill that with pings.
     command.toWritable = () => {
       command.reject(expiredError(waitMs));
       return NO_OP_COMMAND;
@@ -25,7 +26,7 @@ export function expireInIoredis(client: Redis | Cluster, command: Command, waitM
   command.promise.then(cancel, cancel);
 }
 
-function findNode(cluster: Cluster, command: Command): Redis | undefined {
+function findClientOfSlot(cluster: Cluster, command: Command): Redis | undefined {
   // biome-ignore lint/complexity/useLiteralKeys: the public nodes() would create a list for each command.
   return cluster["connectionPool"]?.getInstanceByKey?.(cluster.slots[command.getSlot()!]?.[0]);
 }

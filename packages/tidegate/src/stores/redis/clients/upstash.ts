@@ -8,6 +8,7 @@ import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 
 /** A client of @upstash/redis. */
 export interface UpstashLike {
+  /** Never read. It only lets TypeScript recognise the client, whose field `client` is not public. */
   readYourWritesSyncToken: string | undefined;
 }
 
@@ -26,11 +27,15 @@ interface UpstashRequester {
 const QUOTED_COMMAND = /, command was: .*/s;
 
 export function isUpstash(client: unknown): client is UpstashLike {
-  return typeof (client as { client?: UpstashRequester })?.client?.request === "function";
+  return typeof requesterOf(client)?.request === "function";
+}
+
+function requesterOf(client: unknown): UpstashRequester | undefined {
+  return (client as { client?: UpstashRequester } | undefined)?.client;
 }
 
 export function adaptUpstash(client: UpstashLike): RedisCommands {
-  const requester = (client as { client?: UpstashRequester }).client!;
+  const requester = requesterOf(client)!;
   // By default, the client repeats a request whose reply was lost, which would charge it again. The application's own
   // commands keep their retries.
   const withoutRetries: UpstashRequester = Object.create(requester, {

@@ -1,4 +1,5 @@
-// Opens the sockets of Tidegate's own connections. They replace the connectors of ioredis, which lack two features:
+// How Tidegate's own connections log in: readLogin() validates the URL, the certificates and the password, and two
+// *connectors* open sockets with them. These classes replace the connectors of ioredis, which lack two features:
 // sending the server's name in the TLS handshake, and reading the password anew for each connection.
 
 import { connect, isIP, type NetConnectOpts } from "node:net";
@@ -58,6 +59,7 @@ export function tlsFor(host: string, { address, tls }: Login): ConnectionOptions
   return {
     ...tls,
     servername,
+    // The certificate passes if it is valid for the host, or else for the name of the URL.
     checkServerIdentity(name, certificate) {
       const hostError = checkServerIdentity(host, certificate);
       return hostError === undefined ? undefined : checkServerIdentity(name, certificate);
@@ -96,7 +98,7 @@ export function serverConnector({ AbstractConnector }: typeof Ioredis, login: Lo
 }
 
 /** The members of ioredis' SentinelConnector that are replaced below. Its types call some of them private. */
-declare class SentinelSteps extends Ioredis.AbstractConnector {
+declare class SentinelConnectorInternals extends Ioredis.AbstractConnector {
   constructor(options: unknown);
   readonly options: { tls?: ConnectionOptions };
   connect: Ioredis.AbstractConnector["connect"];
@@ -106,7 +108,7 @@ declare class SentinelSteps extends Ioredis.AbstractConnector {
 
 /** Returns the option `Connector` of ioredis for a primary behind Sentinels. */
 export function sentinelConnector({ SentinelConnector }: typeof Ioredis, login: Login): Connector {
-  return class extends (SentinelConnector as unknown as typeof SentinelSteps) {
+  return class extends (SentinelConnector as unknown as typeof SentinelConnectorInternals) {
     override connectToSentinel(sentinel: { host: string }, options?: object) {
       const tls = login.address.tls ? tlsFor(sentinel.host, login) : undefined;
       return super.connectToSentinel(sentinel, { ...options, tls });

@@ -27,16 +27,17 @@ export function watchHandshakes(
   { endsOnReady = true } = {},
 ): () => void {
   /** The socket whose handshake is under way. */
-  let watched: WatchedClient["stream"];
+  let handshakeStream: WatchedClient["stream"];
   let cancelTimeout = () => {};
 
   function restartTimeout(): void {
     cancelTimeout();
-    const stream = watched;
+    const stream = handshakeStream;
     const destroy = () => {
       stream?.destroy(new Error(`no data for ${MAX_SILENCE_MS} ms during connection setup`));
     };
-    // If this process was busy for that long, data may have arrived already. A second timer lets it be read first.
+    // If this process was busy, data may be waiting to be read. So the timeout sets a second timer, of 0 ms. Any data
+    // is read before that one fires, and cancels it.
     const destroyAfterReading = () => {
       cancelTimeout = timer.after(0, destroy);
     };
@@ -45,15 +46,15 @@ export function watchHandshakes(
 
   function beginHandshake(): void {
     const { stream } = client;
-    watched = stream;
+    handshakeStream = stream;
     stream?.on("data", () => {
-      if (watched === stream) restartTimeout();
+      if (handshakeStream === stream) restartTimeout();
     });
     restartTimeout();
   }
 
   function endHandshake(): void {
-    watched = undefined;
+    handshakeStream = undefined;
     cancelTimeout();
   }
 

@@ -1,6 +1,6 @@
 // Loads ioredis, and creates the client for a connection that Tidegate opens.
 
-// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
+// A named import of `createRequire` would clash with the one that many bundles of esbuild declare at their top.
 import * as nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
@@ -50,6 +50,7 @@ export function openIoredis(
     retryDelayOnTryAgain: TRY_AGAIN_MS,
     // A refresh includes a new connection, with TLS and the login, and before that the wait for a password.
     slotsRefreshTimeout: CONNECT_TIMEOUT_MS + (login.password ? PASSWORD_TIMEOUT_MS : 0),
+    // With a delay above 0, ioredis would repeat a call whose connection has closed.
     retryDelayOnFailover: 0,
     maxRedirections: MAX_REDIRECTIONS,
     redisOptions: socketOptions,
@@ -65,8 +66,9 @@ function requireUsableVersion(Command: typeof Ioredis.Command | undefined): void
   if (toWritable === undefined) {
     throw invalid({ path: ["url"], wrong: "needs the real ioredis", remedy: NO_MOCK });
   }
-  // Version 4 does not pass a command its connection, so we could not close one that hangs.
-  if (toWritable.length === 0) {
+  // Since version 5, toWritable() has the socket as its parameter. We need that to close a connection that hangs.
+  const isVersion4 = toWritable.length === 0;
+  if (isVersion4) {
     const remedy = "upgrade ioredis, or pass a client";
     throw invalid({ path: ["url"], wrong: "needs ioredis 5 or later", remedy });
   }
@@ -89,6 +91,7 @@ function buildSocketOptions(login: Login) {
     connectTimeout: CONNECT_TIMEOUT_MS,
     sentinelCommandTimeout: CALL_TIMEOUT_MS,
     disconnectTimeout: CALL_TIMEOUT_MS,
+    // A call whose connection is lost must fail, because Redis may have executed it.
     maxRetriesPerRequest: 0,
     autoResendUnfulfilledCommands: false,
     // Without the permission for CLIENT SETINFO, Redis would log a rejected command for each connection.
@@ -125,8 +128,8 @@ function keepName(name: string, callback: (error: null, address: string) => void
 
 /** Returns the backoff after so many failed connections. It has jitter, so that not all nodes reconnect at once. */
 export function reconnectMs(failures: number, random: Random): number {
-  const ceiling = Math.min(MIN_RECONNECT_MS * 2 ** Math.min(failures, 10), MAX_RECONNECT_MS);
-  return Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
+  const longestMs = Math.min(MIN_RECONNECT_MS * 2 ** Math.min(failures, 10), MAX_RECONNECT_MS);
+  return Math.ceil(longestMs * (0.5 + 0.5 * random.next()));
 }
 
 /** Lets the process end although a client is connected, or waits to reconnect. ioredis has no option for that. */
@@ -151,10 +154,11 @@ function requireIoredis(): typeof Ioredis {
     return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
     try {
-      // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call
-      // below with its copy of ioredis; within `try`, it also accepts that ioredis is not installed. Without a bundler,
-      // an ES module has no `require`. Nor has it one in webpack, so package.json gives that the CommonJS build.
+      // An ES module has no `require`, unless it is bundled. (webpack gets our CommonJS build: see package.json.)
       if (typeof require === "undefined") throw cause;
+
+      // An application that is bundled into one file has no packages beside it. The bundler replaces this call with
+      // its copy of ioredis. The call must stand within `try`, or bundling would fail if ioredis is not installed.
       return require("ioredis");
     } catch (error) {
       const [remark] = (error as Error).message.split("\n");

@@ -29,7 +29,10 @@ export class OwnConnection implements RedisCommands {
   readonly #Command: ReturnType<typeof createAbandonableCommandClass>;
   readonly #clock = createSystemClock();
   #isClosed = false;
-  /** If replicas must confirm each write, this step asks them again for a call that has left its place in the order. */
+  /**
+   * Set if replicas must confirm each write. A WAIT follows each call for that. But a call that is repeated or
+   * redirected runs after its WAIT, so this step sends another one.
+   */
   #afterRepeat: AfterRepeat | undefined;
 
   /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
@@ -47,7 +50,10 @@ export class OwnConnection implements RedisCommands {
     return this.#send(key, args, waitMs, null);
   }
 
-  /** Sends a call, and retries it while a Cluster rejects it because its slot is moving to another node. */
+  /**
+   * Sends a call, and retries it while a Cluster rejects it because its slot is moving to another node.
+   * @param waitMs the longest wait for a connection, shared by all attempts.
+   */
   async #send(
     key: string,
     args: string[],
@@ -58,8 +64,8 @@ export class OwnConnection implements RedisCommands {
     for (let attempt = 1; !this.#isClosed; attempt += 1) {
       const sentAtUs = this.#clock.steady();
       const call = this.#createCall(key, args, encoding);
-      const mayBeOutOfOrder =
-        this.#afterRepeat !== undefined && (attempt > 1 || this.#lacksNode(key));
+      const mayMissItsWait =
+        this.#afterRepeat !== undefined && (attempt > 1 || this.#isNodeDisconnected(key));
 
       this.#client.sendOrQueue(call);
       // The timer is set after the write, so that Redis works meanwhile.
@@ -70,7 +76,7 @@ export class OwnConnection implements RedisCommands {
         this.#client.resetBackoff();
 
         const wasRedirected = call.writes > 1;
-        if (mayBeOutOfOrder || wasRedirected) await this.#runAfterRepeat(call, leftMs);
+        if (mayMissItsWait || wasRedirected) await this.#runAfterRepeat(call, leftMs);
         return reply;
       } catch (error) {
         const elapsedMs = (this.#clock.steady() - sentAtUs) / 1_000;
@@ -132,7 +138,7 @@ export class OwnConnection implements RedisCommands {
   }
 
   /** Whether a Cluster has lost the connection to the node of a key. It then sends to any node. */
-  #lacksNode(key: string): boolean {
+  #isNodeDisconnected(key: string): boolean {
     if (!this.cluster) return false;
     const address = this.nodeOf(slotOf(key));
     const nodes = (this.#client.ioredis as Cluster).nodes();

@@ -34,7 +34,7 @@ export class ReconnectingClient {
   #lastError: unknown;
   /** Attempts to reconnect since resetBackoff(). The first is made at once. */
   #reconnects = 0;
-  #keepsProcessAlive = true;
+  #isUnrefed = false;
   #events: ConnectionEvents | undefined;
 
   constructor(login: Login, random: Random) {
@@ -74,7 +74,7 @@ export class ReconnectingClient {
 
   /** Whether a call that is sent now should keep the process alive until it ends. */
   get keepsProcessAlive(): boolean {
-    return this.isOpen || this.#keepsProcessAlive;
+    return this.isOpen || !this.#isUnrefed;
   }
 
   sendOrQueue(call: AbandonableCommand): void {
@@ -101,7 +101,7 @@ export class ReconnectingClient {
     this.#reconnects = 0;
   }
 
-  /** Returns the error for the caller. If the connection has failed, that is one with the cause. */
+  /** Replaces a vague error about the connection by one that names its cause. Returns any other error as it is. */
   explain(error: unknown): unknown {
     const concernsConnection = isNoConnection(error) || isOtherProtocol(messageOf(error));
     return concernsConnection ? connectionError(this.#lastError ?? error, this.#login) : error;
@@ -122,7 +122,7 @@ export class ReconnectingClient {
 
   /** Lets the process end while no call is in flight. */
   unref(): void {
-    this.#keepsProcessAlive = false;
+    this.#isUnrefed = true;
     unrefClient(this.ioredis);
   }
 
@@ -132,7 +132,7 @@ export class ReconnectingClient {
     this.#rejectWaiting();
   }
 
-  /** Opens the connection to a single server once that has answered a command. All proxies accept PING. */
+  /** Moves to the state "open" once a single server has answered a SELECT, or a PING, which all proxies accept. */
   async #finishHandshake(client: Redis, endHandshake: () => void): Promise<void> {
     const { stream } = client;
     const { database } = this.#login.address;
@@ -156,8 +156,9 @@ export class ReconnectingClient {
 
     stream.on("end", () => this.#onLost());
     stream.on("error", (error) => {
-      // An error without a code is Tidegate's own: the server did not answer. That is an outage, not a routine loss.
-      if ("code" in error) this.#onLost();
+      // A socket's errors, such as ECONNRESET, have a code. Tidegate's own timeout has none, and means an outage.
+      const isRoutineLoss = "code" in error;
+      if (isRoutineLoss) this.#onLost();
     });
     this.#open();
   }

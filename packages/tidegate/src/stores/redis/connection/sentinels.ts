@@ -31,19 +31,20 @@ export function followSentinels(
   client.on("ready", () => {
     const before = primary;
     primary = `${client.stream.remoteAddress}:${client.stream.remotePort}`;
-    if (before !== undefined && before !== primary) warn(failedOver(before, primary));
+    if (before !== undefined && before !== primary) warn(failoverWarning(before, primary));
   });
 
   const onSwitch = (_channel: string, announcement: string) => {
     const [name, _oldHost, _oldPort, host, port] = announcement.split(" ");
     const isConnected = client.status === "ready" || client.status === "connect";
-    if (name === login.address.masterName && isConnected && primary !== `${host}:${port}`) {
+    const hasOurPrimaryMoved = name === login.address.masterName && primary !== `${host}:${port}`;
+    if (hasOurPrimaryMoved && isConnected) {
       // With `true`, ioredis reconnects, and asks the Sentinels for the primary again.
       client.disconnect(true);
     }
   };
   const onSubscribeError = (error: Error) => {
-    if (error.message.startsWith("NOPERM")) warn(mayNotSubscribe(error));
+    if (error.message.startsWith("NOPERM")) warn(noPermissionWarning(error));
   };
 
   const sentinels = login.address.nodes.map((node) => {
@@ -124,14 +125,14 @@ const ALL_SILENT: Warning = {
     "Check the Sentinels in the URL, and the network.",
 };
 
-function failedOver(before: string, primary: string): Warning {
+function failoverWarning(before: string, primary: string): Warning {
   const message =
     `The Redis primary has changed from ${before} to ${primary}. Counts that had not been replicated are ` +
     "lost, so some keys may exceed their limit.";
   return { code: "TIDEGATE_REDIS_FAILOVER", message };
 }
 
-function mayNotSubscribe(error: Error): Warning {
+function noPermissionWarning(error: Error): Warning {
   const message =
     "A Sentinel refuses to announce failovers, so a failover may lose ten seconds of counts. Give its user the " +
     `permissions +subscribe and &+switch-master (${error.message}).`;

@@ -18,6 +18,7 @@ const INTERVAL_US = 60_000_000;
 /** A failed call may mean a restart of Redis, so the next inspection comes sooner. */
 const INTERVAL_AFTER_FAILURE_US = 5_000_000;
 const MARK_TTL_US = DAY_US;
+const SINGLE_SERVER_TAG = "ping";
 
 /**
  * Updates a mark, which is the string "SINCE WRITES FORMAT", and returns it with the format of the previous writer.
@@ -62,18 +63,19 @@ export class DataWatch {
   readonly #options: DataWatchOptions;
   /** The marks as last read, by Redis key. */
   readonly #marks = new Map<string, MarkReading>();
-  #inspectedAt = Number.NEGATIVE_INFINITY;
+  #inspectedAtUs = Number.NEGATIVE_INFINITY;
   #intervalUs = INTERVAL_US;
   /** The name of a policy whose counts last a day or more, so that Redis should write them to disk. */
-  #longPolicy: string | undefined;
+  #policyWithLongCounts: string | undefined;
   #isPersistenceKnown = false;
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
   }
 
+  /** Tells the watch of a policy whose counts are in this Redis. */
   use({ name, limits }: Policy): void {
-    if (limits.some(({ windowUs }) => windowUs >= DAY_US)) this.#longPolicy ??= name;
+    if (limits.some(({ windowUs }) => windowUs >= DAY_US)) this.#policyWithLongCounts ??= name;
   }
 
   /** Shortens the time until the next inspection. */
@@ -83,7 +85,7 @@ export class DataWatch {
 
   /** Call it with each call to a Redis that answers. */
   inspectIfDue(nowUs: number): void {
-    if (Math.abs(nowUs - this.#inspectedAt) >= this.#intervalUs) void this.inspect(nowUs);
+    if (Math.abs(nowUs - this.#inspectedAtUs) >= this.#intervalUs) void this.inspect(nowUs);
   }
 
   /** Never rejects. A call that fails is taken as no sign of trouble, because outages have their own warning. */
@@ -91,12 +93,14 @@ export class DataWatch {
     const { shards, prefix, listeners, inspectServer } = this.#options;
     if (!shards.isKnown) return;
 
-    const isFirst = this.#inspectedAt === Number.NEGATIVE_INFINITY;
-    this.#inspectedAt = nowUs;
+    const isFirst = this.#inspectedAtUs === Number.NEGATIVE_INFINITY;
+    this.#inspectedAtUs = nowUs;
     this.#intervalUs = INTERVAL_US;
-    if (!listeners.all.some(({ onWarning }) => onWarning !== undefined)) return;
+    const isAnyoneListening = listeners.all.some(({ onWarning }) => onWarning !== undefined);
+    if (!isAnyoneListening) return;
 
-    const tags = shards.groupOf ? spreadTags() : ["ping"];
+    // A key's hash tag decides its shard. With shards, many tags are needed to put a mark on each.
+    const tags = shards.groupOf ? spreadTags() : [SINGLE_SERVER_TAG];
     const keys = tags.map((tag) => markKey(prefix, tag));
     if (!isFirst) {
       for (const key of keys) void inspectServer?.(key);
@@ -111,7 +115,7 @@ export class DataWatch {
     const persistenceWarning = await persistence;
 
     if (lostKey !== undefined) this.#warn(await this.#explainLoss(lostKey));
-    if (otherFormat !== undefined) this.#warn(otherVersion(otherFormat));
+    if (otherFormat !== undefined) this.#warn(otherVersionWarning(otherFormat));
     if (persistenceWarning !== undefined) this.#warn(persistenceWarning);
   }
 
@@ -137,18 +141,18 @@ export class DataWatch {
   async #explainLoss(key: string): Promise<Warning> {
     const info = await readInfo(this.#options.commands, key, "stats").catch(() => "");
     const evictedKeys = /^evicted_keys:(\d+)/m.exec(info)?.[1] ?? "0";
-    return evictedKeys === "0" ? LOST_DATA : evicts(evictedKeys);
+    return evictedKeys === "0" ? LOST_DATA : evictionWarning(evictedKeys);
   }
 
   /** If a policy has long counts, asks Redis whether it writes them to disk. After one answer, it asks no more. */
   async #findPersistenceWarning(key: string): Promise<Warning | undefined> {
-    const policy = this.#longPolicy;
+    const policy = this.#policyWithLongCounts;
     if (policy === undefined || this.#isPersistenceKnown) return undefined;
 
     try {
       const info = await readInfo(this.#options.commands, key, "persistence");
       this.#isPersistenceKnown = true;
-      return info.includes("aof_enabled:0") ? notPersistent(policy) : undefined;
+      return info.includes("aof_enabled:0") ? persistenceWarningFor(policy) : undefined;
     } catch {
       return undefined;
     }
@@ -167,8 +171,8 @@ export async function warnOfOtherVersion(
   prefix: string,
   warn: (warning: Warning) => void,
 ): Promise<void> {
-  const mark = await writeMark(commands, markKey(prefix, "ping")).catch(() => undefined);
-  if (mark?.otherFormat !== undefined) warn(otherVersion(mark.otherFormat));
+  const mark = await writeMark(commands, markKey(prefix, SINGLE_SERVER_TAG)).catch(() => undefined);
+  if (mark?.otherFormat !== undefined) warn(otherVersionWarning(mark.otherFormat));
 }
 
 function wasLostBetween(last: MarkReading, next: MarkReading): boolean {
@@ -196,21 +200,21 @@ const LOST_DATA: Warning = {
     "again with their full limit. Set appendonly yes and maxmemory-policy noeviction in Redis.",
 };
 
-function evicts(count: string): Warning {
+function evictionWarning(count: string): Warning {
   const message =
     `Redis is full, and has evicted ${count} keys since its start. The affected keys start again with their ` +
     "full limit. Give Redis more memory, and set maxmemory-policy to noeviction.";
   return { code: "TIDEGATE_REDIS_EVICTS", message };
 }
 
-function otherVersion(format: string): Warning {
+function otherVersionWarning(format: string): Warning {
   const message =
     `Another version of Tidegate has counts in this Redis, in format ${format}. This one reads only ${KEY_VERSION}, ` +
     "so the two versions count separately, and together can exceed the limit. Run one version on all nodes.";
   return { code: "TIDEGATE_OTHER_VERSION", message };
 }
 
-function notPersistent(policy: string): Warning {
+function persistenceWarningFor(policy: string): Warning {
   const message =
     `Redis has appendonly no, but the counts of policy ${policy} last a day or more. A restart of Redis can ` +
     "lose everything counted since its last snapshot. Set appendonly yes in Redis.";

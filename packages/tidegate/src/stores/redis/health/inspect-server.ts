@@ -1,4 +1,5 @@
-// Reads the settings of a Redis server, and warns once of each one that loses counts.
+// Reads the settings of a Redis server, and warns once of each one that loses counts. The call that reads them is
+// timed, so that the store learns its distance to Redis without a call of its own.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
@@ -41,12 +42,19 @@ export function createInspector(
     const info = await readInfo(commands, key, "memory", "replication").catch(() => undefined);
     if (info === undefined) return undefined;
 
-    const evictionPolicy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
-    if (evictionPolicy !== "noeviction") warnOnce(mayEvict(evictionPolicy));
-    if (/^role:active-replica/m.test(info)) warnOnce(ACTIVE_REPLICA);
+    for (const warning of findRiskySettings(info)) warnOnce(warning);
 
-    return Math.ceil((clock.now() - sentAtUs) / 1_000);
+    const roundTripMs = Math.ceil((clock.now() - sentAtUs) / 1_000);
+    return roundTripMs;
   };
+}
+
+function findRiskySettings(info: string): Warning[] {
+  const warnings: Warning[] = [];
+  const evictionPolicy = /^maxmemory_policy:(\S+)/m.exec(info)?.[1] ?? "noeviction";
+  if (evictionPolicy !== "noeviction") warnings.push(mayEvict(evictionPolicy));
+  if (/^role:active-replica/m.test(info)) warnings.push(ACTIVE_REPLICA);
+  return warnings;
 }
 
 /** Returns sections of INFO from the server that has a key. */

@@ -1,5 +1,8 @@
 // Pings Redis, or one of its shards. A ping is a real check (see probe.ts), so it cannot be addressed to a server: it
 // goes wherever its key lives. The pinger therefore remembers one sample key for each server.
+//
+// In a Cluster, a server is named by its address. A proxy hides its servers. There, each of many hash tags counts as a
+// server, and together they reach all real ones.
 
 import type { Policy } from "../../../policy/policy.ts";
 import type { ScriptCalls } from "../script-calls.ts";
@@ -25,15 +28,15 @@ interface PingerOptions {
 export class Pinger {
   readonly #options: PingerOptions;
   readonly #probe = new Probe();
-  /** A Redis key for each server, by its address. A proxy hides its servers, so hash tags stand in for them there. */
-  readonly #samples = new Map<string, string>();
+  /** A Redis key on each server, by the name of that server. */
+  readonly #sampleKeyByServer = new Map<string, string>();
 
   constructor(options: PingerOptions) {
     this.#options = options;
   }
 
   get knowsServers(): boolean {
-    return this.#samples.size > 0;
+    return this.#sampleKeyByServer.size > 0;
   }
 
   /** Makes later pings test the Redis commands that this policy needs. */
@@ -44,16 +47,16 @@ export class Pinger {
   /** Returns the address of the Cluster node that has a Redis key. From then on, that node can be pinged. */
   registerServerOf(redisKey: string): string {
     const server = this.#options.calls.serverOf(redisKey);
-    if (this.#samples.has(server)) return server;
+    if (this.#sampleKeyByServer.has(server)) return server;
 
-    if (this.#samples.size >= MAX_SAMPLES) this.#samples.clear();
-    this.#samples.set(server, redisKey);
+    if (this.#sampleKeyByServer.size >= MAX_SAMPLES) this.#sampleKeyByServer.clear();
+    this.#sampleKeyByServer.set(server, redisKey);
     return server;
   }
 
   /** Pings a registered server; otherwise any server. */
   async ping(server?: string): Promise<void> {
-    const sample = server === undefined ? undefined : this.#samples.get(server);
+    const sample = server === undefined ? undefined : this.#sampleKeyByServer.get(server);
     if (sample !== undefined) return this.#sendProbe(`${sample}:ping`);
     if (this.#options.isCluster) return this.#pingAnyNode();
     return this.#sendProbe(this.#keyWithTag("ping"));
@@ -65,7 +68,7 @@ export class Pinger {
 
     // The first ping may only find out that the old connection is dead.
     const pingWithRetry = (server: string) => this.ping(server).catch(() => this.ping(server));
-    return Promise.allSettled([...this.#samples.keys()].map(pingWithRetry));
+    return Promise.allSettled([...this.#sampleKeyByServer.keys()].map(pingWithRetry));
   }
 
   #sampleAllServers(): void {
@@ -75,7 +78,7 @@ export class Pinger {
       }
     } else {
       for (const tag of spreadTags()) {
-        this.#samples.set(tag, this.#keyWithTag(tag));
+        this.#sampleKeyByServer.set(tag, this.#keyWithTag(tag));
       }
     }
   }

@@ -2,7 +2,8 @@
 //
 // A count is the state of one limit. Requests may be using the key meanwhile, so the sum is calculated here and written
 // by compare-and-swap. A marker beside the key records the counts that were added from this source. A repetition thus
-// adds nothing, and a later version of the source adds only its difference.
+// adds nothing, and a later version of the source adds only its difference. Say Redis has 10 units, and the source 3:
+// Redis then has 13, and the marker 3. If the source comes again with 5, only 2 are added.
 
 import { addCounts, isAddable } from "../../../algorithms/add-counts.ts";
 import { countsOf } from "../../../algorithms/changed-limits.ts";
@@ -32,6 +33,8 @@ import {
 
 /** An attempt fails only if a request changes the key between the read and the swap. */
 const MAX_ATTEMPTS = 2_000;
+/** Below all versions: the key has no marker of this source yet. */
+const NO_VERSION = -1;
 
 export interface AddedKey {
   /** Its name in Redis. */
@@ -67,8 +70,10 @@ interface SourceKey extends KeyCounts {
 
 /** The key in Redis, as it was read. */
 interface TargetKey {
+  /** Redis' time, in microseconds. */
   readonly now: number;
   readonly ttlMs: number;
+  /** The marker and the value are also kept as they were read, for the comparison in the swap. */
   readonly markerText: string;
   readonly marker: Marker;
   readonly valueHex: string;
@@ -88,7 +93,7 @@ export async function addKey(
   const metadata = metadataOf(state);
   const sourceKey = { present: countsOf(limits, state), inactive: metadata.inactive, metadata };
   const counts = allOf(sourceKey);
-  const endUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...endsOf(counts));
+  const sourceEndUs = Math.max(metadata.blockedUntil, metadata.merged.until, ...endsUsOf(counts));
   const newMarker = JSON.stringify(createMarker(counts, metadata, source.version));
 
   const logIds = counts.filter(isLog).map(({ id }) => id);
@@ -98,16 +103,16 @@ export async function addKey(
 
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
     const target = decodeTarget(await run(READ_KEY, []), logIds);
-    const addedVersion = target.marker.version ?? -1;
+    const addedVersion = target.marker.version ?? NO_VERSION;
     if (addedVersion >= source.version) return "known";
-    if (endUs <= target.now) return "unused";
+    if (sourceEndUs <= target.now) return "unused";
 
     const sum = addToTarget(sourceKey, target);
     const swapped = await run(SWAP_KEY, [
       target.valueHex,
       sum.valueHex,
       ...sum.logsHex,
-      expiryOf(sum.endUs),
+      expiryMsOf(sum.endUs),
       target.markerText,
       newMarker,
     ]);
@@ -158,10 +163,10 @@ function addToTarget(source: SourceKey, target: TargetKey) {
   const { sums, untouched } = addAllCounts(source, stored, target);
   const inactive = new Map([...untouched, ...numbersById(sums.inactive)]);
   const { blockedUntil, blockUs } = chooseBlock(metadata, stored, target.marker);
-  const merged = addMerged(metadata, stored, target.marker);
+  const merged = addMergedCounts(metadata, stored, target.marker);
 
   const storedEndUs = target.now + 1_000 * target.ttlMs;
-  const endUs = Math.max(storedEndUs, blockedUntil, merged.until, ...endsOf(allOf(sums)));
+  const endUs = Math.max(storedEndUs, blockedUntil, merged.until, ...endsUsOf(allOf(sums)));
 
   const value = writeValue(encodeRules(sums.present.map(({ limit }) => limit)), {
     choice: isNewKey ? escapeChoice(metadata.choice) : stored.choice,
@@ -196,7 +201,7 @@ function addCount(
   const numbers = Float64Array.from(storedNumbers ?? count.numbers.map(() => 0));
   const log = isLog(count) ? decodeLog(logsHex.get(count.id) ?? "") : undefined;
   const sum = { ...count, numbers, entries: [log] };
-  // The list in Redis may be left over from a count that has ended.
+  // A sliding log has its entries in a Redis list. If the count has ended, that list may be left over.
   if (log && loggedUnitsOf(stateOfCount(sum, now)) === 0) log.clear();
 
   const recorded = marker.counts[count.id];
@@ -221,8 +226,8 @@ function chooseBlock(metadata: KeyMetadata, stored: StoredValue, marker: Marker)
   return isNew ? metadata : stored;
 }
 
-/** The merged count is an upper bound for the inactive counts that found no room. */
-function addMerged({ merged }: KeyMetadata, stored: StoredValue, marker: Marker) {
+/** A key keeps only so many inactive counts. Further ones are merged into one count, which is their upper bound. */
+function addMergedCounts({ merged }: KeyMetadata, stored: StoredValue, marker: Marker) {
   const newUnits = Math.max(0, merged.units - (marker.mergedUnits ?? 0));
   return {
     units: newUnits + stored.merged.units,
@@ -239,7 +244,7 @@ function numbersById(counts: readonly LimitCount[]) {
   return counts.map(({ id, numbers }) => [id, [...numbers]] as const);
 }
 
-function endsOf(counts: readonly LimitCount[]): number[] {
+function endsUsOf(counts: readonly LimitCount[]): number[] {
   return counts.filter(({ limit }) => isAddable(limit)).map(endOf);
 }
 
@@ -259,7 +264,7 @@ function decodeLog(hex: string): EntryLog {
 }
 
 /** Returns an expiry in milliseconds, as lua/expiry.lua sets it: rounded up to a second, and one more. */
-const expiryOf = (endUs: number) => `${Math.ceil(endUs / 1e6) + 1}000`;
+const expiryMsOf = (endUs: number) => `${Math.ceil(endUs / 1e6) + 1}000`;
 const isLog = ({ limit }: LimitCount) => limit.algorithm === "sliding-log";
 const fromHex = (hex: string) => Buffer.from(hex, "hex").toString("latin1");
 const toHex = (text: string) => Buffer.from(text, "latin1").toString("hex");

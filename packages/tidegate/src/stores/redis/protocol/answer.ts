@@ -1,10 +1,12 @@
-// Reads the script's answer to a command of the list, that is to anything but a check of plain limits. The reply is a
-// flat list of numbers, in which strings mark the optional pieces (lua/reply.lua). One answer is:
+// Reads the Redis script's answer to a command. (Simple checks of buckets and windows have a shorter form, which
+// check-answer.ts reads.) The reply is a flat list of numbers, in which strings mark the optional pieces
+// (lua/reply.lua). One answer is:
 //
 //   optional prefix | status | the answer for each part, see part-answer.ts | optional levels
 //
 // A part is one key of the command. The level of a limit is its units in use that no reservation holds. Levels are sent
-// only for policies with thresholds.
+// only for policies with thresholds. A command with an id leaves a *record* of its answer, from which a retry is
+// answered.
 
 import { consumed } from "../../../algorithms/dispatch.ts";
 import { mapLimits, type State } from "../../../algorithms/state/state.ts";
@@ -21,12 +23,14 @@ const STATUS = {
   done: 1,
   /** The id belongs to another request. Nothing follows. */
   reusedId: 2,
-  // All further ones answer a retry. These have the recorded verdict, with the current states of the keys.
+
+  // A retry that gets the recorded verdict, with the current states of the keys.
   deniedBefore: 3,
   doneBefore: 4,
   /** A key holds the permit that the take asks for. */
   heldAlready: 5,
-  // These have the recorded verdict and the recorded states.
+
+  // A retry that gets the recorded verdict and the recorded states.
   recordedDenial: 6,
   recordedDone: 7,
 } as const;
@@ -67,9 +71,10 @@ export function readAnswer(
     return undefined;
   }
 
-  if (status !== STATUS.done && status !== STATUS.denied) {
+  const isRetry = status !== STATUS.done && status !== STATUS.denied;
+  if (isRetry) {
     const outcome = readRetry(kind, parts, status, reply);
-    // A retry changes no level, so no crossing asks for its states.
+    // A retry changes no level. So it crosses no threshold, and the states of its parts are not needed for that.
     return addCrossings(outcome, parts, [], reply);
   }
 
@@ -77,7 +82,7 @@ export function readAnswer(
   const outcome =
     kind === "take"
       ? buildOutcome(parts, answers, nowOf(reply), "store")
-      : readUntaken({ kind, parts, answers, done: status === STATUS.done, chosen }, reply);
+      : readWithoutTake({ kind, parts, answers, done: status === STATUS.done, chosen }, reply);
   return addCrossings(outcome, parts, answers, reply);
 }
 
@@ -91,8 +96,8 @@ export function readReplyPrefix(reply: NumberReader): ReplyPrefix {
   return { blockedUs: Number(blockedUs), held: Number(held), chosen: decodeURIComponent(chosen!) };
 }
 
-/** An answer to a command that takes nothing, as far as all such answers have the same form. */
-interface UntakenAnswer {
+/** The common beginning of the answers to all commands that take no units, such as a peek, a give or a reset. */
+interface AnswerWithoutTake {
   readonly kind: AnswerKind;
   readonly parts: readonly Part[];
   readonly answers: readonly PartAnswer[];
@@ -100,8 +105,8 @@ interface UntakenAnswer {
   readonly chosen: string;
 }
 
-function readUntaken(
-  { kind, parts, answers, done, chosen }: UntakenAnswer,
+function readWithoutTake(
+  { kind, parts, answers, done, chosen }: AnswerWithoutTake,
   reply: NumberReader,
 ): Outcome {
   const outcome = buildUntakenOutcome(parts, answers, { done, at: nowOf(reply), source: "store" });
@@ -153,14 +158,14 @@ function readRetry(
   const held = permitUnits > 0 ? { units: permitUnits, leftUs: permitLeftUs } : undefined;
 
   const hasRecordedStates = status === STATUS.recordedDenial || status === STATUS.recordedDone;
-  const statesAt = hasRecordedStates ? at : nowOf(reply);
+  const statesAtUs = hasRecordedStates ? at : nowOf(reply);
   const answers = parts.map(({ policy, cost }) => {
-    const answer = readPart(reply, policy, cost, statesAt);
+    const answer = readPart(reply, policy, cost, statesAtUs);
 
     // The verdict stays the same, even if the current states would decide differently.
     if (status === STATUS.doneBefore) return { ...answer, wait: 0 };
     if (status === STATUS.deniedBefore) {
-      return { ...answer, wait: Math.max(answer.wait, at - statesAt) };
+      return { ...answer, wait: Math.max(answer.wait, at - statesAtUs) };
     }
     return answer;
   });
@@ -188,7 +193,7 @@ function addCrossings(
 export function readCrossed(part: Part, state: State, reply: NumberReader): Crossing[] {
   const [sentBefore, sentAfter] = readLevels([part], reply) ?? [];
 
-  // The first stage of the script sends no levels. It runs only keys without held units, so the state has them.
+  // The script's fast path sends no levels. It runs only keys without held units, whose levels follow from the state.
   const after = sentAfter?.[0] ?? mapLimits(part.policy.limits, state, consumed);
   const before = sentBefore?.[0] ?? after.map((used) => used - part.cost);
   return findCrossings(part, before, after, () => state);

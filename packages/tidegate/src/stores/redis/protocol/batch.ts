@@ -15,8 +15,8 @@ import { addCheck, type CallKey, encodeCall } from "./encode-call.ts";
 import type { ListedCommand } from "./encode-command.ts";
 import type { KeyNames } from "./key.ts";
 
-/** The keys with the same limits. A policy has several groups if overrides give its keys different limits. */
-interface PolicyGroup {
+/** The keys with the same limits. A policy has several such groups if overrides give its keys different limits. */
+interface KeysOfPolicy {
   readonly policy: Policy;
   keys: CallKey[];
   /**
@@ -35,13 +35,13 @@ export class ScriptBatch {
   size = 0;
   /** Longest timeout of its policies, in milliseconds. The call is not sent later than that. */
   timeoutMs = 0;
-  /** The function by which its keys were chosen to be on one server, if any. */
+  /** The function that has assigned its keys to one server, if Redis has several. */
   readonly groupOf: Shards["groupOf"];
   readonly nameOf: KeyNames;
 
-  readonly #groups: PolicyGroup[] = [];
+  readonly #byPolicy: KeysOfPolicy[] = [];
   /** All commands, in the order in which they were made. */
-  #all: Pending[] = [];
+  #waiting: Pending[] = [];
   #listed: ListedCommand[] = [];
 
   constructor(nameOf: KeyNames, groupOf?: Shards["groupOf"]) {
@@ -57,12 +57,14 @@ export class ScriptBatch {
   add(policy: Policy, key: string, pending: Pending): boolean {
     const callKey = this.#findOrAddKey(policy, key);
     if (callKey === undefined) return false;
+
+    // Only a check has no `command`.
     if (callKey.isListed || pending.command !== undefined || !policy.plain) {
       return this.#addListed(pending, partsFor(policy, key, pending));
     }
 
     addCheck(callKey, pending);
-    this.#all.push(pending);
+    this.#waiting.push(pending);
     this.size += 1;
     return true;
   }
@@ -77,7 +79,7 @@ export class ScriptBatch {
     }
     this.#listed.push({ pending, parts, keys });
 
-    this.#all.push(pending);
+    this.#waiting.push(pending);
     this.size += parts.length;
     return true;
   }
@@ -93,11 +95,12 @@ export class ScriptBatch {
 
   /** Returns undefined if the call has this key under other limits. */
   #findOrAddKey(policy: Policy, key: string): CallKey | undefined {
-    let ownGroup: PolicyGroup | undefined;
-    for (const group of this.#groups) {
+    let ownGroup: KeysOfPolicy | undefined;
+    for (const group of this.#byPolicy) {
       if (group.policy.name !== policy.name) continue;
 
-      if (group.policy === policy || group.policy.identity === policy.identity) {
+      const hasSameLimits = group.policy === policy || group.policy.identity === policy.identity;
+      if (hasSameLimits) {
         ownGroup = group;
       } else if (findKey(group, key)) {
         return undefined;
@@ -110,7 +113,7 @@ export class ScriptBatch {
     const name = this.nameOf(policy.name, key);
     const callKey = { key, name, checks: EMPTY, costsText: "", position: 0, isListed: false };
     if (ownGroup === undefined) {
-      this.#groups.push({ policy, keys: [callKey], laterKeys: undefined });
+      this.#byPolicy.push({ policy, keys: [callKey], laterKeys: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
     } else {
       ownGroup.laterKeys ??= new Map();
@@ -126,7 +129,7 @@ export class ScriptBatch {
    * @param mayPack whether the client can read a reply that is not text.
    */
   write(sha: string, nowUs: number, mayPack = false): string[] {
-    return encodeCall(sha, this.#groups, this.#listed, this, nowUs, mayPack);
+    return encodeCall(sha, this.#byPolicy, this.#listed, this, nowUs, mayPack);
   }
 
   /**
@@ -136,9 +139,9 @@ export class ScriptBatch {
   resolve(numbers: readonly number[]): void {
     this.#readAnswers(numbers);
 
-    const all = this.#all;
+    const waiting = this.#waiting;
     this.#dropReferences();
-    for (const pending of all) {
+    for (const pending of waiting) {
       deliverAnswer(pending);
     }
   }
@@ -148,19 +151,19 @@ export class ScriptBatch {
    * alive, which doubled the time of garbage collection.
    */
   #dropReferences(): void {
-    this.#all = [];
+    this.#waiting = [];
     this.#listed = [];
-    for (const group of this.#groups) {
+    for (const group of this.#byPolicy) {
       group.keys = EMPTY;
       group.laterKeys = undefined;
     }
   }
 
   #readAnswers(numbers: readonly number[]): void {
-    // The answers follow the time of the reply.
+    // The first number is Redis' time. The answers follow it.
     const reply = { numbers, position: 1 };
 
-    for (const { policy, keys } of this.#groups) {
+    for (const { policy, keys } of this.#byPolicy) {
       for (const { key, checks } of keys) {
         for (const check of checks) {
           check.answer = readCheck(policy, key, check, reply);
@@ -193,7 +196,7 @@ export class ScriptBatch {
       }
     };
 
-    for (const { policy, keys } of this.#groups) {
+    for (const { policy, keys } of this.#byPolicy) {
       for (const { key, checks } of keys) {
         for (const check of checks) {
           addOrReject(policy, key, check);
@@ -213,16 +216,17 @@ export class ScriptBatch {
 
   /** Rejects all commands. */
   reject(error: unknown): void {
-    for (const pending of this.#all) {
+    for (const pending of this.#waiting) {
       rejectPending(pending, error);
     }
   }
 }
 
-function findKey({ keys, laterKeys }: PolicyGroup, key: string): CallKey | undefined {
+function findKey({ keys, laterKeys }: KeysOfPolicy, key: string): CallKey | undefined {
   return keys[0]!.key === key ? keys[0] : laterKeys?.get(key);
 }
 
+/** A part is one key of a command, with its cost. A check has exactly one. */
 function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[] {
   const { command } = pending;
   return command === undefined ? [{ policy, key, cost: pending.cost }] : partsOf(command);

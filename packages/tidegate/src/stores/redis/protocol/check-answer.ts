@@ -5,6 +5,8 @@
 //   - If the cost was taken, the very first number is raised by 1, and so is odd.
 //   - A bucket without fractions of microseconds sends only its first number.
 //   - A negated number is followed only by zeros, which are left out.
+//
+// So if a bucket's instant is 500 microseconds from now and the cost was taken, its whole answer is 1001.
 
 import { longestWait } from "../../../algorithms/decide.ts";
 import { isBucket } from "../../../algorithms/dispatch.ts";
@@ -16,7 +18,7 @@ import { type NumberReader, next } from "../../part-answer.ts";
 import { nowOf, readCrossed, readReplyPrefix } from "./answer.ts";
 import type { PendingCheck } from "./command.ts";
 
-/** Receives the numbers of each checked key in turn, so that a check allocates no state. */
+/** Receives the numbers of each checked key in turn, so that a check allocates no state. Nothing may keep it. */
 const state = { ...createState(new Float64Array(MAX_WIDTH), 0) };
 
 /** Reads the next answer of a reply. */
@@ -31,12 +33,12 @@ export function readCheck(
   readShortState(policy, reply, taken);
 
   // The script sends no wait. It follows from the state, by the same arithmetic as in memory.
-  const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
-  if (!taken && wait === 0 && !isPeek) {
+  const waitUs = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
+  if (!taken && waitUs === 0 && !isPeek) {
     throw new Error("the script denied a request within the limits");
   }
 
-  const verdict = { cost, waitUs: wait, taken, blockedUs, source: "store" } as const;
+  const verdict = { cost, waitUs, taken, blockedUs, source: "store" } as const;
   const decision = createHinted(policy, key, state, verdict, held);
   const crossed =
     policy.thresholds && readCrossed({ policy, key, cost: taken ? cost : 0 }, state, reply);
@@ -64,6 +66,7 @@ function readShortState({ limits }: Policy, reply: NumberReader, isTaken: boolea
   }
 }
 
+/** Fills `state.numbers` from `start` to before `end`. A negated number ends the reading early. */
 function readNumbers(reply: NumberReader, start: number, end: number): void {
   const { numbers } = state;
   for (let index = start; index < end; index += 1) {

@@ -12,7 +12,7 @@ import { reusedId } from "../../request-identity.ts";
 /** A check or another command that waits for its answer. */
 export type Pending = PendingCheck | PendingCommand;
 
-interface Answered {
+interface Result {
   /** The batch keeps the answer here until it has read the whole reply, which may turn out to be malformed. */
   answer: Decision | Outcome | undefined;
   /** Present if the batch has failed. */
@@ -20,7 +20,7 @@ interface Answered {
 }
 
 /** A check or a peek. Its caller awaits this object itself: a promise for each would take 10 % more time. */
-export interface PendingCheck extends Answered, Thenable<Decision> {
+export interface PendingCheck extends Result, Thenable<Decision> {
   readonly command: undefined;
   readonly cost: number;
   readonly isPeek: boolean;
@@ -30,7 +30,7 @@ export interface PendingCheck extends Answered, Thenable<Decision> {
 }
 
 /** Any other command. It has the callbacks of its promise until it is answered. */
-export interface PendingCommand extends Answered {
+export interface PendingCommand extends Result {
   readonly command: Command;
   resolve: ((outcome: Outcome) => void) | undefined;
   reject: ((error: unknown) => void) | undefined;
@@ -70,19 +70,24 @@ export function rejectPending(pending: Pending, error: unknown): void {
   pending.reject?.(error);
 }
 
-/** Passes the answer to the caller, if that awaits it already. A command has no answer if its id was reused. */
+/**
+ * Passes the answer to the caller, if that awaits it already. Call it only after the reply was read. A command that
+ * still has no answer then is rejected, because its id belongs to another request.
+ */
 export function deliverAnswer(pending: Pending): void {
   const { command, answer, resolve, reject } = pending;
   if (resolve === undefined) return;
 
-  // An answered command must not keep its caller's objects alive, see ScriptBatch.
+  // For the speed of garbage collection, an answered command must not keep its caller's objects alive.
   pending.answer = undefined;
   pending.resolve = undefined;
   pending.reject = undefined;
 
-  if (answer === undefined) {
+  const isIdReused = answer === undefined;
+  if (isIdReused) {
     reject?.(reusedId(recordIdOf(command)));
   } else {
+    // A check has a Decision, and any other command an Outcome. TypeScript cannot pair them with `resolve`.
     resolve(answer as Decision & Outcome);
   }
 }

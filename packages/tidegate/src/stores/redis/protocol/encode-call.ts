@@ -4,7 +4,9 @@
 //   ARGV[1]   JSON: each policy, and then the costs of the checks of each of its keys
 //   ARGV[2]   JSON: the list of all other commands, if there are any; see encode-command.ts
 //
-// A record keeps the answer to a command with an id. The arguments refer to a key by its position in KEYS.
+// A record keeps the answer to a command with an id. A waiter is the oldest call that waits for its turn on a key. Logs
+// and permits are the entries of sliding logs and concurrency limits. The arguments refer to a key by its position in
+// KEYS.
 
 import type { Policy } from "../../../policy/policy.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
@@ -59,6 +61,7 @@ export function encodeCall(
   nowUs: number,
   mayPack: boolean,
 ): string[] {
+  // The number of keys is filled in at the end.
   const args = ["EVALSHA", sha, ""];
 
   // Each of these three steps appends one section of KEYS.
@@ -96,7 +99,7 @@ function writeList(
   placement: KeyPlacement,
 ): string {
   const positions = new Map<string, number>();
-  const findRecord = (part: Part, id?: string) => {
+  const findRecordOrWaiter = (part: Part, id?: string) => {
     const name =
       id === undefined
         ? waiterKey(placement.nameOf(part.policy.name, part.key), part.policy.choice)
@@ -109,7 +112,7 @@ function writeList(
   // The list begins with the number of keys that the script reads at once, which is known only afterwards.
   const list: unknown[] = [0];
   for (const command of listed) {
-    writeCommand(list, command, findRecord);
+    writeCommand(list, command, findRecordOrWaiter);
   }
   list[0] = countKeys(args);
   return JSON.stringify(list);
@@ -139,11 +142,13 @@ function writePolicies(
   mayPack: boolean,
 ): string {
   let json = "";
+  // The hour until which the boundaries of calendar windows are valid; false if no policy has such a window.
   let calendarsEndHour: number | false = false;
 
   for (const { policy, keys } of groups) {
     const encoded = encodePolicy(policy, nowUs);
     if (encoded.calendarsEndHour !== undefined) calendarsEndHour = encoded.calendarsEndHour;
+    // An empty string separates two policies.
     json += json === "" ? encoded.json : `,"",${encoded.json}`;
 
     for (const callKey of keys) {
@@ -158,7 +163,10 @@ function writePolicies(
   return `[${mayPack},${calendarsEndHour},${json}]`;
 }
 
-/** Returns the JSON for the checks of a key, after a comma. Redis reads `true` faster than the usual cost of 1. */
+/**
+ * Returns a comma and the JSON for the checks of a key: `false` for none, the cost of a single one, or a list of costs.
+ * The usual cost of 1 is written as `true`, which Redis reads faster.
+ */
 function encodeChecks({ checks, costsText }: CallKey): string {
   if (checks.length === 0) return ",false";
   if (checks.length > 1) return `,[${costsText}]`;

@@ -1,5 +1,5 @@
-// Writes a command into the list of a call, which has everything besides the checks of plain limits. The list is flat,
-// and lua/command-list.lua reads it:
+// Writes a command into the list of a script call. That list has everything besides the checks of *plain* limits (hard
+// buckets and windows), which travel in a shorter form. It is flat, and lua/command-list.lua reads it:
 //
 //   command   letter | number of parts | number of arguments | part | part ... | argument | argument ...
 //   part      position of its key in KEYS | cost | shadow mode, or the position of a record
@@ -13,7 +13,7 @@ import type { Policy } from "../../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../../ports/parts.ts";
 import type { Command, HeldCommand, Part, TakeCommand, TakeWaiter } from "../../../ports/store.ts";
 import { identifyParts, identifyRequest, needsRecords } from "../../request-identity.ts";
-import type { Pending } from "./command.ts";
+import type { Pending, PendingCheck } from "./command.ts";
 import { escapeText } from "./key.ts";
 
 export interface ListedCommand {
@@ -35,7 +35,7 @@ type LetterAndArguments = [letter: string, ...args: unknown[]];
 /** Twin of findCommand() in lua/commands.lua. */
 const LETTERS = {
   take: "t",
-  /** A take that the faster first stage of the script can run. */
+  /** A take that the fast path of the script can run. */
   plainTake: "T",
   takeOrCharge: "c",
   peek: "p",
@@ -58,13 +58,11 @@ export function writeCommand(list: unknown[], listed: ListedCommand, findRecord:
   const { pending, parts, keys } = listed;
   const { command } = pending;
   const [letter, ...args] =
-    command === undefined
-      ? [pending.isPeek || pending.cost === 0 ? LETTERS.peek : LETTERS.take]
-      : encodeArguments(command, findRecord);
+    command === undefined ? encodeCheck(pending) : encodeArguments(command, findRecord);
 
   list.push(letter, parts.length, args.length);
   if (command?.kind === "settle" || command?.kind === "extend") {
-    writeHeldParts(list, listed, command, findRecord);
+    writeReservationParts(list, listed, command, findRecord);
   } else {
     for (const [index, { policy, cost }] of parts.entries()) {
       list.push(keys[index]!.position, cost, policy.shadow);
@@ -73,8 +71,16 @@ export function writeCommand(list: unknown[], listed: ListedCommand, findRecord:
   list.push(...args);
 }
 
-/** The record of a reservation may belong to any of its keys, so each part names its own. Each is named only once. */
-function writeHeldParts(
+/** A check that takes nothing is sent as a peek. */
+function encodeCheck({ isPeek, cost }: PendingCheck): LetterAndArguments {
+  return [isPeek || cost === 0 ? LETTERS.peek : LETTERS.take];
+}
+
+/**
+ * Writes the parts of a command that settles or extends a reservation. Its record may belong to any of its keys, so
+ * each part names its own record, unless an earlier part has named the same one.
+ */
+function writeReservationParts(
   list: unknown[],
   { parts, keys }: ListedCommand,
   command: HeldCommand,
@@ -85,15 +91,23 @@ function writeHeldParts(
 
   for (const [index, part] of parts.entries()) {
     const record = hasRecords ? findRecord(part, command.id) : false;
-    list.push(keys[index]!.position, heldCostOf(command, part), named.has(record) ? false : record);
+    list.push(
+      keys[index]!.position,
+      costOfReservationPart(command, part),
+      named.has(record) ? false : record,
+    );
     named.add(record);
   }
 }
 
-function heldCostOf({ kind }: HeldCommand, { policy, cost, used }: Part): number | false {
+function costOfReservationPart(
+  { kind }: HeldCommand,
+  { policy, cost, used }: Part,
+): number | false {
   if (kind === "settle") return used ?? false;
 
-  // To extend, a cost above 0 must have a permit. But a part in shadow mode may have been allowed without one.
+  // The script extends a part with a cost only if it has a permit. A part in shadow mode may have been allowed without
+  // one, so it is sent with the cost 0.
   return policy.shadow ? 0 : cost;
 }
 
@@ -126,12 +140,12 @@ function encodeArguments(command: Command, findRecord: FindRecord): LetterAndArg
 function encodeTake(command: TakeCommand, findRecord: FindRecord): LetterAndArguments {
   if (command.chargeDenied) return [LETTERS.takeOrCharge];
 
-  const letter = suitsFirstStage(command) ? LETTERS.plainTake : LETTERS.take;
+  const letter = suitsFastPath(command) ? LETTERS.plainTake : LETTERS.take;
   return isPlainTake(command) ? [letter] : [letter, ...encodeTakeOptions(command, findRecord)];
 }
 
 /** Whether lua/plain-takes.lua can run a take: one of plain limits, without options or as a simple reservation. */
-function suitsFirstStage(command: TakeCommand): boolean {
+function suitsFastPath(command: TakeCommand): boolean {
   const { parts, record, waiter, receiptUs = 0 } = command;
   const isSimpleReservation =
     record?.holds === true && receiptUs === record.ttlUs && waiter === undefined;
@@ -165,7 +179,7 @@ function encodeTakeOptions(command: TakeCommand, findRecord: FindRecord): unknow
   return options;
 }
 
-/** Twin of readGiveOptions() in lua/give.lua. */
+/** A give returns units to a key. With `undoes`, it rolls a take back. lua/give.lua reads these arguments. */
 function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArguments {
   const { takenAt, receipt, undoes } = command;
   const lackingUnits = receipt?.units.map((units) => receipt.cost - units);
@@ -185,19 +199,24 @@ function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArgu
 }
 
 /**
- * Returns the four arguments for the record of a command, or none if it has no record. A retry must have the same
- * request. If its limits have another hash, the recorded numbers are of no use to it.
+ * Returns the four arguments for the record of a command, or none if it has no record:
+ *
+ *     position in KEYS | ttlUs | identity of the request | hash of the limits
+ *
+ * A retry must have the same identity. If its limits have changed, it cannot use the recorded numbers.
  */
 function encodeRecord(command: TakeCommand | GiveCommand, findRecord: FindRecord): unknown[] {
   const { kind, record } = command;
   if (record === undefined) return [];
 
   const parts = partsOf(command);
-  const whole = kind === "take" ? command.whole : undefined;
+  // If a list of requests was split among servers, each of its takes has the whole list.
+  const wholeList = kind === "take" ? command.whole : undefined;
   const identity =
-    identifyRequest(kind, parts, undefined) + (whole === undefined ? "" : hashOfList(whole));
+    identifyRequest(kind, parts, undefined) +
+    (wholeList === undefined ? "" : hashOfList(wholeList));
   // The identity of a request for several keys contains their names. Its hash has only letters and digits.
-  const request = parts.length === 1 && whole === undefined ? identity : `m${hashOf(identity)}`;
+  const request = parts.length === 1 && wholeList === undefined ? identity : `m${hashOf(identity)}`;
 
   const hashes = parts.map(({ policy }) => hashOfLimits(policy)).join("");
   const limitsHash = parts.length === 1 ? hashes : hashOf(hashes);

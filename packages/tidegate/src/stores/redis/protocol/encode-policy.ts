@@ -1,9 +1,10 @@
 // Writes a policy as the Redis script reads it in lua/policies.lua:
 //
-//   number of values | header | the values of each limit, and "soft" if it is | "block", microseconds | "watch"
+//   policy   number of values | header | limit | limit ... | ["block" | microseconds] | ["watch"]
+//   limit    the values of its algorithm | [suffix of the Redis key for its log or permits] | ["soft"]
 //
-// The header has the rules, which describe the limits too. But Redis reads JSON in C, and to parse the rules in Lua
-// would take longer than the check.
+// Pieces in brackets are optional; "watch" means that the policy has thresholds. The header has the *rules*, a text
+// that describes the limits too. But to parse that in Lua would take longer than the check, while JSON is read in C.
 
 import { definitionOf } from "../../../algorithms/algorithms.ts";
 import { hasEntries } from "../../../algorithms/dispatch.ts";

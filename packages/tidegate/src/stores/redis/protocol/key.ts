@@ -3,7 +3,7 @@
 //   tidegate:v3:{api:user}              the key "user" of the policy "api"
 //   tidegate:v3:{api:user}/tokens       its limits of another unit than requests
 //   tidegate:v3:{api:user}:id:42        the record that keeps the answer to the request with the id 42
-//   tidegate:v3:{api:user}:waiter       its oldest waiter
+//   tidegate:v3:{api:user}:waiter       the oldest call that waits for its turn on this key
 //   tidegate:v3:{tag}:{api:user}        the key, if the option `hashTag` gives it a tag
 //
 // A Cluster hashes only the text in the first braces, so everything that is stored for one key is in one slot.
@@ -34,7 +34,7 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
   const start = `${prefix}:${KEY_VERSION}`;
 
   return (policyWithUnit, key) => {
-    // This runs for each check, so the usual key and the usual policy take a shortcut.
+    // This runs for each check. So for speed, a key that needs no escape and a policy without a unit take a shortcut.
     const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? toSafeName(key) : key;
     if (hashTag === undefined && !policyWithUnit.includes("/")) {
       return `${start}:{${policyWithUnit}:${name}}`;
@@ -81,7 +81,8 @@ function escapeCharacter(character: string): string {
   if (isSurrogatePair) return character;
 
   const code = character.charCodeAt(0).toString(16).toUpperCase();
-  return code.length > 2 ? `%u${code}` : `%${code}`;
+  const isLoneSurrogate = code.length > 2;
+  return isLoneSurrogate ? `%u${code}` : `%${code}`;
 }
 
 const CLUSTER_SLOTS = 16_384;

@@ -16,7 +16,7 @@ type Counts = ReadonlyMap<string, readonly number[]>;
 export interface StoredValue extends Omit<KeyMetadata, "inactive"> {
   readonly present: Counts;
   readonly inactive: Counts;
-  /** Holds and refunds. They are only copied. */
+  /** The key's open reservations and refunds, in the script's format. Here, they are only copied. */
   readonly ledger: string;
 }
 
@@ -28,7 +28,7 @@ const MERGED_BYTES = 3 * DOUBLE_BYTES;
 /** How many numbers a count has, by the first letters of its rule. All other rules begin with that width, as "6cw". */
 const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
 
-/** The empty string is a missing key. */
+/** For a missing key, pass "". The result then has no counts, and all its numbers are 0. */
 export function readValue(value: string): StoredValue {
   const { metadata, rest } = readMetadata(value);
   const [choiceAndSeparator = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
@@ -42,7 +42,8 @@ export function writeValue(rules: string, value: StoredValue): string {
 
   const header = choice === "" ? `${rules}|` : `${choice}@${rules}|`;
   const withoutMetadata = header + packCounts(present) + ledger;
-  if (blockedUntil === 0 && inactiveUntil === 0) return withoutMetadata;
+  const needsMetadata = blockedUntil !== 0 || inactiveUntil !== 0;
+  if (!needsMetadata) return withoutMetadata;
 
   const inactiveIds = [...inactive.keys()].join(";");
   const body = `${packDoubles([merged.units, merged.from, merged.until])}${inactiveIds}|${packCounts(inactive)}`;
@@ -66,6 +67,7 @@ function readMetadata(value: string) {
   };
 }
 
+/** Reads the counts at the beginning of a text, and also returns the text after them. */
 function readCounts(text: string): { counts: Counts; rest: string } {
   let offset = text.indexOf("|") + 1;
   // A "~" before an id is a flag of its limit, and no part of the id.
