@@ -5,10 +5,15 @@ import { getHeapStatistics } from "node:v8";
 import { type Counter, collectDefaultMetrics, Registry } from "@prometheus-io/client";
 import type { Metric, Sample } from "./exposition.ts";
 
+/** `promtool check metrics` rejects a name that contains its type. */
+const MISNAMED = ["nodejs_eventloop_utilization_histogram", "nodejs_eventloop_utilization_summary"];
+
 /** Returns a function that reads the metrics. Call it once: it starts to measure the delay of the event loop. */
 export function watchProcess(version: string): () => Promise<Metric[]> {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
+  for (const name of MISNAMED) registry.removeSingleMetric(name);
+
   // The client counts processor time only from now on.
   const { user, system } = process.cpuUsage();
   for (const [name, us] of Object.entries({
