@@ -31,7 +31,7 @@ function createBinding(clock: Clock): ObjectBinding {
   };
 }
 
-equalsMemory(sized(15, 3), (clock) => {
+equalsMemory(sized(40, 3), (clock) => {
   let storage: ObjectStorage;
   return {
     open: () =>
