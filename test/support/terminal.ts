@@ -10,6 +10,7 @@ import { ROOT } from "../tidy/repository-files.ts";
 import { eventually } from "./eventually.ts";
 import { freePort } from "./free-port.ts";
 import { userEnvironment } from "./packed.ts";
+import { KILL_GROUP_WITH_TEST } from "./process-group.ts";
 import { temporaryFolder } from "./temporary-folder.ts";
 
 /** The number in `--rate 3000` is no port. */
@@ -77,9 +78,7 @@ export class Terminal {
   }
 
   async #spawn(code: string) {
-    // The reader kills the whole process group when its input ends, so also if the test is killed.
-    const reader = "({ read; kill -KILL 0; } <&3 &>/dev/null &) 3<&0; exec </dev/null\n";
-    const script = reader + (await this.withPorts(SETUP + code));
+    const script = KILL_GROUP_WITH_TEST + (await this.withPorts(SETUP + code));
     const child = spawn("bash", ["--norc", "-c", script], {
       cwd: this.directory,
       env,

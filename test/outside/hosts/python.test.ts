@@ -1,10 +1,11 @@
 // FastAPI, Flask and Django with clients/python. `npm run test:release` adds kinds of limits, and versions of Python.
 
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import { startGroup } from "tidegate-test-support/process-group";
 import { isRelease } from "tidegate-test-support/size";
 import { type Scope, suiteScope } from "tidegate-test-support/suite-scope";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
@@ -93,10 +94,7 @@ for (const { name, program, directory } of PYTHONS)
     const serve = async (scope: Scope, own: object) => {
       const port = await freePort();
       const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
-      const child = spawn(program, command, { ...optionsOf(own), stdio: "ignore", detached: true });
-      scope.onTestFinished(() => {
-        process.kill(-child.pid!, "SIGKILL");
-      });
+      scope.onTestFinished(startGroup(program, command, optionsOf(own)).stop);
       await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
       return `http://127.0.0.1:${port}`;
     };

@@ -2,11 +2,12 @@
 // its maximum or `stop: [" li"]` ends it. Each byte of the input is a token, and a space is three.
 
 import assert from "node:assert/strict";
-import { execFileSync, type SpawnOptions, spawn } from "node:child_process";
+import { execFileSync, type SpawnOptions } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import { startGroup } from "tidegate-test-support/process-group";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 export const MODEL = "tiny";
@@ -72,13 +73,8 @@ async function start(
   options: SpawnOptions,
 ): Promise<ModelServer> {
   // In a group of its own, because Ollama runs the model in a second process.
-  const child = spawn(program, args, { ...options, detached: true, stdio: "ignore" });
-  const stop = () => {
-    process.off("exit", stop);
-    process.kill(-child.pid!, "SIGKILL");
-  };
-  process.on("exit", stop);
+  const { pid, stop } = startGroup(program, args, options);
   const url = `http://127.0.0.1:${port}`;
   await eventually(async () => assert.equal((await fetch(url + healthPath)).status, 200));
-  return { url, pid: child.pid!, stop };
+  return { url, pid, stop };
 }
