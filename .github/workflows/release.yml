@@ -93,7 +93,7 @@ jobs:
           node-version: 24
       # A step of its own, so that no install script gets the token.
       - id: install
-        run: npm ci
+        run: npm ci && npm run build
       - id: packages
         name: Publish the packages that npm does not have yet
         env:
