@@ -1,6 +1,6 @@
 // `npm run test:outside`: installs other programs into node_modules/.cache, and tests Tidegate with them. Takes the
-// arguments of `npm test`; without files, it chooses them by the change. `--download` only fetches the programs that
-// `npm test` does not share.
+// arguments of `npm test`; without any, it chooses the files by the change. `--download` only fetches the programs
+// that `npm test` does not share.
 
 import { delimiter, join } from "node:path";
 import { condaDirectory, HELM, installCondaProgram, POSTGRES } from "./programs/conda-programs.mjs";

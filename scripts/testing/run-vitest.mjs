@@ -9,7 +9,7 @@ import { runNode } from "./run-node.mjs";
 const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
 /** Vitest's own timeouts cannot interrupt an endless loop. */
-const TIMEOUT_MS = (process.env.TIDEGATE_TEST_RELEASE === "1" ? 240 : 90) * 60_000;
+const TIMEOUT_MS = (process.env.TIDEGATE_TEST_RELEASE === "1" ? 150 : 90) * 60_000;
 
 /** The value of these options may look like a path. */
 const WITH_VALUE = [
