@@ -1,7 +1,8 @@
 // Finds Tidegate's packages in a checkout of this repository.
 
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileSync, realpathSync } from "node:fs";
+import { registerHooks } from "node:module";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 /** Path of this checkout. */
@@ -33,6 +34,30 @@ export function entryPointOf(checkout: string, subpath: string, folder = "tidega
   if (source === undefined)
     throw new Error(`${checkout} has no entry point "${subpath}" in packages/${folder}`);
   return new URL(source, directory).href;
+}
+
+const lentTo = new Set<string>();
+
+/** Lets the sources of a checkout find their dependencies in this one, so that nothing needs to be installed there. */
+export function lendPackages(checkout: string): void {
+  if (lentTo.has(checkout)) return;
+  lentTo.add(checkout);
+
+  const theirs = `${pathToFileURL(realpathSync(`${checkout}/packages`))}/`;
+  const ours = pathToFileURL(`${HERE}packages/`).href;
+  registerHooks({
+    resolve(specifier, context, next) {
+      const isPackage = /^[@\w][^:]*$/.test(specifier);
+      const parentURL = isPackage ? context.parentURL?.replace(theirs, ours) : context.parentURL;
+      return next(specifier, { ...context, parentURL });
+    },
+  });
+}
+
+/** Loads an entry point of a checkout's library: "." or "./redis". */
+export function importLibrary(checkout: string, subpath: string) {
+  lendPackages(checkout);
+  return import(entryPointOf(checkout, subpath));
 }
 
 /**

@@ -4,7 +4,7 @@
 import { Redis } from "ioredis";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
-import { entryPointOf, patientOptionsOf } from "./checkout.ts";
+import { importLibrary, patientOptionsOf } from "./checkout.ts";
 
 const CHUNK = 1_024;
 
@@ -14,7 +14,7 @@ const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + 
 
 type Library = typeof import("tidegate");
 type RedisEntryPoint = typeof import("tidegate/redis");
-const library = (await import(entryPointOf(checkout!, "."))) as Library;
+const library = (await importLibrary(checkout!, ".")) as Library;
 const { createLimiter, fixedWindow, tokenBucket } = library;
 
 const client =
@@ -34,7 +34,7 @@ const limiter = createLimiter({
 
 async function storeOption(): Promise<{ store?: ReturnType<RedisEntryPoint["redisStore"]> }> {
   if (client === undefined) return {};
-  const { redisStore } = (await import(entryPointOf(checkout!, "./redis"))) as RedisEntryPoint;
+  const { redisStore } = (await importLibrary(checkout!, "./redis")) as RedisEntryPoint;
   return { store: redisStore({ client, prefix: `against-${process.pid}` }) };
 }
 

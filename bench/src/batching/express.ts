@@ -5,11 +5,11 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import express from "express";
 import { Redis } from "ioredis";
-import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
+import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
 import { answerMeasurements } from "../process/answer.ts";
 
 const [checkout, redisPort] = process.argv.slice(2);
-const load = (subpath: string) => import(entryPointOf(checkout!, subpath));
+const load = (subpath: string) => importLibrary(checkout!, subpath);
 const { createLimiter, tokenBucket }: typeof import("tidegate") = await load(".");
 const { redisStore }: typeof import("tidegate/redis") = await load("./redis");
 const { rateLimit }: typeof import("tidegate/express") = await load("./express");

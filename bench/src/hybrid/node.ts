@@ -3,7 +3,7 @@
 
 import { Redis } from "ioredis";
 import type { Decision } from "tidegate";
-import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
+import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
 import { createSchedule, type Schedule } from "../traffic/schedule.ts";
 import {
   type Message,
@@ -16,11 +16,13 @@ import {
 } from "./orders.ts";
 
 const { contender, redisPort, workload, checkout } = JSON.parse(process.argv[2]!) as NodeOptions;
-const { createLimiter, tokenBucket } = (await import(
-  entryPointOf(checkout, ".")
+const { createLimiter, tokenBucket } = (await importLibrary(
+  checkout,
+  ".",
 )) as typeof import("tidegate");
-const { redisStore } = (await import(
-  entryPointOf(checkout, "./redis")
+const { redisStore } = (await importLibrary(
+  checkout,
+  "./redis",
 )) as typeof import("tidegate/redis");
 const { capacity, refillPerSecond } = workload;
 const names = Array.from({ length: workload.keys }, (_, place) => `user:${1_000_000 + place}`);

@@ -3,7 +3,7 @@
 import { createRequire } from "node:module";
 import { Redis } from "ioredis";
 import type { Limit } from "tidegate";
-import { entryPointOf, patientOptionsOf } from "../against/checkout.ts";
+import { importLibrary, patientOptionsOf } from "../against/checkout.ts";
 import { programOf } from "../service/peers.ts";
 import { type BottleneckLimit, CAPACITY, STEADY, type TidegateLimit } from "./workloads.ts";
 
@@ -19,8 +19,8 @@ export async function openTidegate(
   limit: TidegateLimit,
   port: number,
 ): Promise<Schedule> {
-  const library = (await import(entryPointOf(checkout, "."))) as Library;
-  const { redisStore } = (await import(entryPointOf(checkout, "./redis"))) as RedisEntryPoint;
+  const library = (await importLibrary(checkout, ".")) as Library;
+  const { redisStore } = (await importLibrary(checkout, "./redis")) as RedisEntryPoint;
 
   // The client comes from this checkout, because the other one may have no packages installed.
   const client = new Redis({ port, autoResendUnfulfilledCommands: false });
