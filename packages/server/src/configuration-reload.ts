@@ -14,7 +14,7 @@ import { type Configuration, configurationSchema, SETTINGS } from "./configurati
 import type { Amendment } from "./frontends/frontend.ts";
 import { createPolicyRules, NAMED_FRONTENDS } from "./frontends/frontends.ts";
 import type { ServiceNode } from "./node/service-node.ts";
-import type { Surroundings } from "./telemetry/surroundings.ts";
+import type { Infrastructure } from "./telemetry/infrastructure.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
 export type Reloaded = {
@@ -40,10 +40,10 @@ export function createReloads(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
   node: Pick<ServiceNode, "control" | "recorder" | "servesExamples">,
-  around: Surroundings,
+  infrastructure: Infrastructure,
 ) {
   const { problems } = node.control;
-  const apply = createApply(running, node, around);
+  const apply = createApply(running, node, infrastructure);
   let applied = running;
   let amendment: Amendment<Configuration> = () => ({});
   const closed = NAMED_FRONTENDS.flatMap(([name, frontend]) =>
@@ -69,7 +69,10 @@ export function createReloads(
       return reject(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
     const { configuration: next, warnings, mayBeCut } = loaded;
     if (next === accepted) return undefined;
-    const rejections = await inSlices(findRejections(applied, next, mayBeCut), around.timers);
+    const rejections = await inSlices(
+      findRejections(applied, next, mayBeCut),
+      infrastructure.timers,
+    );
     if (rejections.length > 0) return reject(rejections);
     const amended = await apply({ ...next, ...amendment(next) }, warnings).catch((error) =>
       reject([messageOf(error)]),
@@ -102,7 +105,7 @@ export function createReloads(
 function createApply(
   running: Configuration,
   { control: { policies }, recorder }: Pick<ServiceNode, "control" | "recorder">,
-  { logger, timers }: Surroundings,
+  { logger, timers }: Infrastructure,
 ) {
   let inForce = running;
   return async (next: Configuration, warnings: readonly string[] = []) => {

@@ -79,9 +79,9 @@ export async function startWithFrontends(
 ): Promise<Service> {
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
-  const around = { logger, timers, budget, metrics: new MetricRegistry() };
+  const infrastructure = { logger, timers, budget, metrics: new MetricRegistry() };
   const onlyWatches = frontendList.every(([name]) => name === "admin");
-  const nodeAround = { ...ports, ...around, onlyWatches };
+  const nodeAround = { ...ports, ...infrastructure, onlyWatches };
   const frontends = new Map<string, OpenFrontend<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
@@ -98,16 +98,16 @@ export async function startWithFrontends(
     node.servesExamples = servesExamples;
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
-    const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);
+    const { secure, stop } = watchCertificates(configuration, gossip?.transport, infrastructure);
     closers.push(stop);
     const context: FrontendContext = {
-      ...around,
+      ...infrastructure,
       node,
       limiter,
       readiness,
       secure,
       tracing,
-      access: new Access(configuration, limiter, around),
+      access: new Access(configuration, limiter, infrastructure),
       unexpected: createFaultLog(logger, timers),
       httpRoutes: {},
       grpcServices: [],
@@ -136,7 +136,7 @@ export async function startWithFrontends(
     logger.info({ clean }, "stopped");
   }
   const reload = startFrontends(
-    createReloads(configuration, frontends, node, around),
+    createReloads(configuration, frontends, node, infrastructure),
     access,
     frontends,
   );

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { showTraffic } from "../../../server/src/node/insight/show-traffic.ts";
+import { showTraffic } from "../../../server/src/node/reports/show-traffic.ts";
 import { trafficMetrics } from "../../../server/src/node/traffic/metrics.ts";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { decisionWith } from "../../../server/test/service-support.ts";

@@ -10,7 +10,7 @@ import { RANK } from "../net/connection.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
-import type { Surroundings } from "../telemetry/surroundings.ts";
+import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
 import {
   ANONYMOUS,
@@ -63,7 +63,7 @@ export class Access {
   constructor(
     settings: StartSettings,
     limiter: Pick<Limiter, "describe">,
-    { logger, budget, metrics }: Surroundings,
+    { logger, budget, metrics }: Infrastructure,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;

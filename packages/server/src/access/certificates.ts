@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/internal/platform";
 import { readPemFiles } from "../config/pem-files.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Secure } from "../net/tcp-server.ts";
-import type { Surroundings } from "../telemetry/surroundings.ts";
+import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 /** A certificate with its chain, its key, and the authority of the clients: paths, or PEM strings. */
@@ -29,31 +29,36 @@ export interface Certificates {
 export function watchCertificates(
   { tls, peers: peerSettings }: TlsSettings & { readonly peers?: { readonly tls: TlsFiles } },
   peers: Pick<HttpTransport, "setTls"> | undefined,
-  around: Surroundings,
+  infrastructure: Infrastructure,
 ): Certificates {
   /** The current certificates in PEM. */
   const byPort: Record<string, string> = {};
   const servers: Server[] = [];
   let options: TlsOptions;
-  const stopOwn = follow("tls", { ...tls, ca: tls.clientCa }, around, ({ cert, key, ca }) => {
-    options = {
-      cert,
-      key,
-      ca: ca && asTrustAnchors(ca),
-      // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
-      requestCert: ca !== undefined,
-      rejectUnauthorized: false,
-      // A connection keeps the identity of its first handshake.
-      secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
-    };
-    for (const server of servers) server.setSecureContext(options);
-    Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
-  });
-  const stopPeers = follow("peers.tls", peerSettings?.tls ?? {}, around, (renewed) => {
+  const stopOwn = follow(
+    "tls",
+    { ...tls, ca: tls.clientCa },
+    infrastructure,
+    ({ cert, key, ca }) => {
+      options = {
+        cert,
+        key,
+        ca: ca && asTrustAnchors(ca),
+        // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
+        requestCert: ca !== undefined,
+        rejectUnauthorized: false,
+        // A connection keeps the identity of its first handshake.
+        secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+      };
+      for (const server of servers) server.setSecureContext(options);
+      Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
+    },
+  );
+  const stopPeers = follow("peers.tls", peerSettings?.tls ?? {}, infrastructure, (renewed) => {
     peers?.setTls(renewed as PeerTls);
     byPort.peers = renewed.cert;
   });
-  around.metrics.add(() => [
+  infrastructure.metrics.add(() => [
     {
       name: "rate_limiter_certificate_expiry_timestamp_seconds",
       help: "End of the validity of this node's certificate, by port, in Unix time.",
@@ -80,7 +85,7 @@ export function watchCertificates(
 function follow(
   setting: string,
   files: TlsFiles,
-  { timers, logger }: Surroundings,
+  { timers, logger }: Infrastructure,
   use: (tls: TlsPems) => void,
 ): (() => void) | undefined {
   if (files.cert === undefined) return undefined;

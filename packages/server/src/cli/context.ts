@@ -8,7 +8,7 @@ export interface Output {
   readonly columns?: number | undefined;
 }
 
-/** The surroundings of a command. */
+/** What a command needs from its process. */
 export interface Context {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The working directory. */

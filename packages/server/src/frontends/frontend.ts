@@ -15,7 +15,7 @@ import type { Listening } from "../net/tcp-server.ts";
 import type { LimiterSettings } from "../node/policy-settings.ts";
 import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";
-import type { Surroundings } from "../telemetry/surroundings.ts";
+import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 
 /** The settings that every frontend gets, besides its own. */
@@ -66,7 +66,7 @@ export type Amend<Settings> = (amendment: Amendment<Settings>) => Promise<void>;
 export type Amendment<Settings> = (file: Settings) => Partial<Settings>;
 
 /** The parts of the service that frontends use. */
-export interface FrontendContext extends CallParts, Listening, Surroundings {
+export interface FrontendContext extends CallParts, Listening, Infrastructure {
   readonly access: Access;
   readonly node: ServiceNode;
   readonly readiness: Pick<Readiness, "check" | "draining" | "watch">;

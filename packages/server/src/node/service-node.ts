@@ -25,7 +25,7 @@ import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
 import type { NodeSettings } from "./node-settings.ts";
-import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
+import { type NodeDependencies, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
 import { toRedisOptions } from "./store/store-settings.ts";
 
@@ -44,7 +44,7 @@ export interface ServiceNode extends WatchedLimiter {
   readonly configuration: NodeSettings & HistorySettings;
   readonly control: Control;
   readonly timers: Timers;
-  readonly logger: NodeSurroundings["logger"];
+  readonly logger: NodeDependencies["logger"];
   readonly name: string;
   /** True for `tidegate dashboard`, which checks no requests. */
   readonly onlyWatches?: boolean;
@@ -66,7 +66,7 @@ export interface ServiceNode extends WatchedLimiter {
 }
 
 type NodeParts = WatchedLimiter &
-  Pick<NodeSurroundings, "logger" | "onlyWatches"> &
+  Pick<NodeDependencies, "logger" | "onlyWatches"> &
   Pick<ServiceNode, "configuration" | "control" | "timers"> & {
     readonly database: Database | undefined;
     readonly savesCounts: boolean;
@@ -79,11 +79,11 @@ const CLOSE_TIMEOUT_MS = 4_000;
 export async function openNode(
   configuration: ServiceNode["configuration"] & DataSettings & { readonly host: string },
   rules: PolicyRules,
-  around: NodeSurroundings,
+  dependencies: NodeDependencies,
 ): Promise<ServiceNode> {
-  const { database, counts, close } = await openData(configuration, around);
-  const clock = counts?.clock ?? around.clock;
-  const opened = await openLimiter(configuration, { ...around, clock }, counts).catch(
+  const { database, counts, close } = await openData(configuration, dependencies);
+  const clock = counts?.clock ?? dependencies.clock;
+  const opened = await openLimiter(configuration, { ...dependencies, clock }, counts).catch(
     async (error) => {
       await close();
       throw error;
@@ -96,10 +96,10 @@ export async function openNode(
     close: () => opened.close().finally(close),
   };
   try {
-    const control = await openControl({ ...around, ...watched, configuration }, rules);
+    const control = await openControl({ ...dependencies, ...watched, configuration }, rules);
     if (counts?.loss) {
       watched.telemetry.lost(counts.loss);
-      around.logger.warn(
+      dependencies.logger.warn(
         { code: "TIDEGATE_STORE_LOST_DATA", reason: counts.loss },
         "counts were lost",
       );
@@ -108,7 +108,7 @@ export async function openNode(
       isStopping: () => watched.readiness.draining,
       report: (problems) => control.problems.set("counts", problems),
     });
-    const { timers, logger, onlyWatches = false } = around;
+    const { timers, logger, onlyWatches = false } = dependencies;
     return createNode({ ...watched, configuration, control, timers, logger, onlyWatches });
   } catch (error) {
     await watched.close();
@@ -117,21 +117,21 @@ export async function openNode(
 }
 
 /** Opens the database of the node, if it has one, and loads the counts if the node saves them. */
-async function openData(settings: Parameters<typeof openNode>[0], around: NodeSurroundings) {
+async function openData(settings: Parameters<typeof openNode>[0], dependencies: NodeDependencies) {
   const { data, host, store, maxMemory: maxBytes } = settings;
-  const { timers, logger } = around;
+  const { timers, logger } = dependencies;
   const folder = ownFolderOf(settings);
   if (folder === undefined) return { async close() {} };
   // Each user of the database reports its own failures.
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
   const database = new Database(logger);
   await database.takeTurn(folder);
-  const isAlone = !around.store && store === "memory" && !settings.peers;
+  const isAlone = !dependencies.store && store === "memory" && !settings.peers;
   await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, isAlone);
   // Beside a Redis, the counts may still wait for `tidegate migrate`.
   if (!data.counts && (isAlone || settings.peers)) await database.eraseCounts();
-  const savesCounts = !around.store && (store === "memory" || settings.peers) && data.counts;
-  const counts = savesCounts ? new SavedCounts({ ...around, database, maxBytes }) : undefined;
+  const savesCounts = !dependencies.store && (store === "memory" || settings.peers) && data.counts;
+  const counts = savesCounts ? new SavedCounts({ ...dependencies, database, maxBytes }) : undefined;
   await counts?.load();
   if (
     store !== "memory" &&

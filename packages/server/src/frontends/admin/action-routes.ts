@@ -6,7 +6,7 @@ import { looksLikePattern, validateReset } from "tidegate/internal/service";
 import { runAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
-import { explain } from "../../node/insight/explain.ts";
+import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
 import { findPolicy, requirePermission } from "./admin-call.ts";
 import { type EditCall, record, remove } from "./record-change.ts";

@@ -8,7 +8,7 @@ import { ProblemError } from "../../base/problem.ts";
 import { NO_STORE, sendBody } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import { type HttpHandler, pathOf, queryOf, wrongMethod } from "../../net/http/router.ts";
-import { collectStatus } from "../../node/insight/status.ts";
+import { collectStatus } from "../../node/reports/status.ts";
 import type { FrontendContext } from "../frontend.ts";
 import { ADMIN_ROUTES } from "./admin-routes.ts";
 

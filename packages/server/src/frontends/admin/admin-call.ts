@@ -3,7 +3,7 @@
 import { unknownName } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { StatusView } from "../../node/insight/status.ts";
+import type { StatusView } from "../../node/reports/status.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
 
 export interface AdminCall {

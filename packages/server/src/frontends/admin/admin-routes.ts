@@ -17,8 +17,8 @@ import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { buildUndoEdit, findChange, showChange, toChanges } from "../../node/changes/edits.ts";
 import { history } from "../../node/history-resources.ts";
-import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
-import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
+import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/reports/pages.ts";
+import { showOverride, showPolicy } from "../../node/reports/policy-list.ts";
 import {
   type BatchResult,
   batchResult,

@@ -5,7 +5,7 @@ import { toMs } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
-import { explain } from "../../node/insight/explain.ts";
+import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
 import { type AdminCall, findPolicy } from "./admin-call.ts";
 import { loadHistory, readRange } from "./history-route.ts";

@@ -16,7 +16,7 @@ import type { Steps } from "tidegate-control/base";
 import { escapeUnicode } from "../../base/words.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import type { Control } from "../../node/changes/control.ts";
-import { overridesAt } from "../../node/insight/pages.ts";
+import { overridesAt } from "../../node/reports/pages.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */
 const MAX_PLANS_IN_YAML = 100;

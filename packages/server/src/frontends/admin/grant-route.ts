@@ -11,7 +11,7 @@ import {
 } from "tidegate/internal/service";
 import { drawBytes } from "tidegate-control/base";
 import { showChange, toChanges } from "../../node/changes/edits.ts";
-import { explain } from "../../node/insight/explain.ts";
+import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
 import { findPolicy, nowOf } from "./admin-call.ts";
 import type { EditCall } from "./record-change.ts";

@@ -39,7 +39,7 @@ type HistoryOf = ReturnType<typeof readRange> &
 export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: HistoryOf) {
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
-  return (await import("../../node/insight/history.ts")).readHistory(node, { ...asked, isShown });
+  return (await import("../../node/reports/history.ts")).readHistory(node, { ...asked, isShown });
 }
 
 /** @param spanMs the length of a range without `from`. */

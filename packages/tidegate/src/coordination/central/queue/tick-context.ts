@@ -1,4 +1,4 @@
-// The surroundings of a Tick, which is the group of store calls that began in one tick of the event loop. A tick has
+// The context of a Tick, which is the group of store calls that began in one tick of the event loop. A tick has
 // two neighbours: it reports its results to a Breaker, and reads the Load of its queue to tell overload from an outage.
 // Instants are in microseconds.
 

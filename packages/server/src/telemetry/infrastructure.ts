@@ -4,7 +4,7 @@ import type { Logger, Timers } from "tidegate-control/base";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { MetricRegistry } from "./metric-registry.ts";
 
-export interface Surroundings {
+export interface Infrastructure {
   readonly logger: Logger;
   readonly timers: Timers;
   readonly metrics: MetricRegistry;
