@@ -353,21 +353,21 @@ cases:
     - finish: { job: second }
 
   jobs do not wait for each other while their limit has room:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany: { count: 24, each: [{ policy: many }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
     - inFlight: { atLeast: 4 }
     - { usage: { policy: many }, expect: { limits.0.used: 24 } }
 
   jobs with different costs call at once:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany: { count: 24, each: [{ policy: tokens, cost: { tokens: 1 } }, { policy: tokens, cost: { tokens: 3 } }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
     - inFlight: { atLeast: 4 }
     - { usage: { policy: tokens }, expect: { limits.1.used: 48 } }
 
   lists with permits call at once:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany:
         count: 24
         each:
@@ -378,13 +378,13 @@ cases:
     - { usage: { policy: pool }, eventually: true, expect: { limits.0.held: 0 } }
 
   jobs under a leaky bucket call at once if its gap is shorter than a round trip:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany: { count: 24, each: [{ policy: steady }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
     - inFlight: { atLeast: 2 }
 
   jobs beyond the room do not call:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany: { count: 40, each: [{ policy: dozen }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 12, waiting: 28 } }
     - inFlight: { atLeast: 2, atMost: 7 }
@@ -392,7 +392,7 @@ cases:
     - { outcomes: {}, eventually: true, expect: { allowed: 12, waiting: 0 } }
 
   close returns the permits of all calls in flight:
-    - open: { url: [slow] }
+    - open: { url: [gathering] }
     - scheduleMany: { count: 100, each: [{ policy: pool }] }
     - { inFlight: { atLeast: 4 }, eventually: true }
     - close: { timeoutMs: 600000 }

@@ -14,6 +14,7 @@ import { loadConfiguration } from "../../../packages/server/src/configuration.ts
 import { accepted } from "../../../packages/server/test/config/support.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
+import { GatheredPath } from "./gathered-path.ts";
 import { startProxies } from "./proxies.ts";
 
 export const TLS_FILES = `${ROOT}test/fixtures/tls/`;
@@ -30,7 +31,7 @@ export async function startAddresses(settings: { policies: object; access: objec
   const secure = await startSecure(settings.policies);
   let service = await starting;
   const url = `http://127.0.0.1:${service.httpPort}`;
-  const { listeners, proxy } = createObstacles(url);
+  const { listeners, proxy, gatheredPathOf } = createObstacles(url);
   const proxies = await startProxies(service.httpPort, TLS_FILES);
   const servers: Server[] = [];
   const urls: Record<string, string> = {
@@ -59,6 +60,7 @@ export async function startAddresses(settings: { policies: object; access: objec
     urls,
     actions,
     proxy,
+    gatheredPathOf,
     async close() {
       for (const server of servers) server.close().closeAllConnections();
       await Promise.all([service.stop(), secure.drain(), proxies.stop()]);
@@ -96,28 +98,23 @@ function createObstacles(service: string) {
     isHung: false,
     bodies: [] as string[],
     events: [] as ProxyEvent[],
-    /** By path at the address `slow`: the calls of `reserve` that are on their way now, and the most at one time. */
-    reserves: new Map<string, { inFlight: number; most: number }>(),
   };
-  /** Holds a request back. A client may send several calls in one. */
-  async function delay(path: string, body: string, ms: number): Promise<void> {
-    const count = body.match(/"method":"reserve"/g)?.length ?? 0;
-    const reserves = proxy.reserves.get(path) ?? { inFlight: 0, most: 0 };
-    proxy.reserves.set(path, reserves);
+  const gatheredPaths = new Map<string, GatheredPath>();
 
-    reserves.inFlight += count;
-    reserves.most = Math.max(reserves.most, reserves.inFlight);
-    await new Promise<void>((resolve) => systemTimer.after(ms, resolve));
-    reserves.inFlight -= count;
+  function gatheredPathOf(path: string): GatheredPath {
+    const gatheredPath = gatheredPaths.get(path) ?? new GatheredPath();
+    gatheredPaths.set(path, gatheredPath);
+    return gatheredPath;
   }
 
   const forward =
-    ({ isLossy = false, delayMs = 0 } = {}): RequestListener =>
+    ({ isLossy = false, delayMs = 0, isGathering = false } = {}): RequestListener =>
     async (request, response) => {
       try {
         const body = await text(request);
         const path = request.url ?? "";
-        if (delayMs > 0) await delay(path, body, delayMs);
+        if (delayMs > 0) await new Promise<void>((resolve) => systemTimer.after(delayMs, resolve));
+        if (isGathering) await gatheredPathOf(path).delay(body);
 
         proxy.bodies.push(body);
         proxy.events.push({ path, kind: body.includes('"calls":[]') ? "probe" : "call" });
@@ -143,6 +140,7 @@ function createObstacles(service: string) {
     counted: forward(),
     lossy: forward({ isLossy: true }),
     slow: forward({ delayMs: 100 }),
+    gathering: forward({ isGathering: true }),
     "stranger-200": (_request, response) => response.end('{"allowed":true}'),
     "stranger-401": (_request, response) => response.writeHead(401).end(),
     "stranger-404": (_request, response) => response.writeHead(404).end("<h1>Not found</h1>"),
@@ -158,5 +156,5 @@ function createObstacles(service: string) {
       }
     },
   };
-  return { listeners, proxy };
+  return { listeners, proxy, gatheredPathOf };
 }

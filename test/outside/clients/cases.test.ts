@@ -25,7 +25,7 @@ interface Run {
   /** The default key: the name of the case. */
   readonly key: string;
   readonly startedMs: number;
-  /** Its own path at the addresses `counted` and `slow`. A probe has no policy that would show its sender. */
+  /** Its own path at the addresses `counted` and `gathering`. A probe has no policy that would show its sender. */
   readonly path: string;
   port?: number;
   /** The names of the jobs of the last step `scheduleMany`. */
@@ -108,10 +108,14 @@ async function take(run: Run, step: Step): Promise<Fields> {
   const [name, given] = Object.entries(step)[0] as [string, Fields];
   if (name === "open") return driver.ask(name, optionsOf(run, given));
   if (name === "get") return request(run, given);
-  if (name === "scheduleMany") return scheduleMany(run, given);
+  if (name === "scheduleMany") {
+    const scheduling = scheduleMany(run, given);
+    addresses.gatheredPathOf(`${run.path}/v1/batch`).blockUntil(scheduling);
+    return scheduling;
+  }
   if (name === "outcomes") return countOutcomes(run);
   if (name === "inFlight") {
-    const most = addresses.proxy.reserves.get(`${run.path}/v1/batch`)?.most ?? 0;
+    const most = addresses.gatheredPathOf(`${run.path}/v1/batch`).mostInFlight;
     const isInRange = most >= Number(given.atLeast) && most <= Number(given.atMost ?? most);
     assert.ok(isInRange, `${most} calls were in flight at once`);
     return {};
@@ -184,7 +188,7 @@ function optionsOf(
 ): Fields {
   for (const file of ["ca", "cert", "key"]) rest[file] &&= TLS_FILES + rest[file];
   const urls = (url as string[]).map(
-    (name) => addresses.urls[name] + (["counted", "slow"].includes(name) ? run.path : ""),
+    (name) => addresses.urls[name] + (["counted", "gathering"].includes(name) ? run.path : ""),
   );
   return { url: urls, token: token ?? undefined, timeoutMs: 20_000, ...rest };
 }
