@@ -125,9 +125,9 @@ async function openData(settings: Parameters<typeof openNode>[0], dependencies: 
   // Each user of the database reports its own failures.
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
   const database = new Database(logger);
-  await database.takeTurn(folder);
+  await database.lockStart(folder);
   const isAlone = !dependencies.store && store === "memory" && !settings.peers;
-  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, isAlone);
+  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, { isStandalone: isAlone });
   // Beside a Redis, the counts may still wait for `tidegate migrate`.
   if (!data.counts && (isAlone || settings.peers)) await database.eraseCounts();
   const savesCounts = !dependencies.store && (store === "memory" || settings.peers) && data.counts;
@@ -145,8 +145,9 @@ async function openData(settings: Parameters<typeof openNode>[0], dependencies: 
     );
   async function close() {
     const closed = Promise.resolve(counts?.close()).then(() => database.close());
-    if (!(await within(CLOSE_TIMEOUT_MS, timers, closed)))
+    if (!(await within(CLOSE_TIMEOUT_MS, timers, closed))) {
       logger.warn({ reason: "the disk is too slow" }, "the latest counts may not have been saved");
+    }
   }
   return { database, counts, close };
 }

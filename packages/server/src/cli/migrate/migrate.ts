@@ -93,7 +93,7 @@ async function openDatabases(directory: string): Promise<Database[]> {
   const databases: Database[] = [];
   for (const folder of await nodeFoldersIn(directory))
     for (const path of pathsIn(folder)) {
-      const database = await new Database().open(path);
+      const database = await new Database().openFile(path);
       databases.push(database);
       if (database.isInUse && (await database.readMeta<Owner>("owner"))?.savesCounts)
         throw new CommandError(

@@ -1,11 +1,12 @@
-// Chooses and locks a database in the folder of a node. This runs in the thread of the database.
+// Chooses and locks a database in the folder of a node. Replicas may share that folder, and a new service may start
+// while the old one is still stopping. These functions block, so they run only in the database's thread.
 
 import { existsSync } from "node:fs";
 import { DatabaseSync, type SQLOutputValue } from "node:sqlite";
 import { pathToFileURL } from "node:url";
 import { pathOf, pathsIn } from "./database-paths.ts";
 
-/** The row "owner" of the table `meta`. */
+/** The service that used a database last: the row "owner" of the table `meta`. */
 export interface Owner {
   /** A service prefers the database that has its name. */
   readonly name?: string;
@@ -21,15 +22,65 @@ export interface LockedFile {
 }
 
 const SQLITE_BUSY = 5;
-/** The time for an owner to record that it is stopping, and the longest wait for its last counts. */
-const NOTICE_MS = 1_000;
+
+/** The longest wait for a stopping service, which has closed its ports, but has yet to save its last counts. */
 export const STOP_MS = 30_000;
+/** The time that a service needs to record that it is stopping. */
+const NOTICE_MS = 1_000;
 /** The wait for a service that is not stopping yet. A deployment may send its signal just after the new start. */
 const HANDOVER_MS = 5_000;
 
+/** Locks the database that started last, since any other has stale counts. Undefined if another service keeps it. */
+export function lockLatest(folder: string): LockedFile | undefined {
+  const [latest] = listNewestFirst(folder);
+  return waitForLock(latest?.path ?? pathOf(folder, 1), HANDOVER_MS);
+}
+
+/** Locks a free database: that of the same service, or else the one that started last, or else a new one. */
+export function lockFree(folder: string, serviceName: string): LockedFile {
+  const databases = listNewestFirst(folder);
+  const candidates = [
+    ...databases.filter(({ owner }) => owner.name === serviceName),
+    ...databases.filter(({ owner }) => owner.name !== serviceName),
+  ];
+
+  for (const [index, { path }] of candidates.entries()) {
+    // After one wait, all owners have had their time to record that they are stopping.
+    const locked = waitForLock(path, index === 0 ? NOTICE_MS : 0);
+    if (locked) return locked;
+  }
+  return lockNew(folder);
+}
+
+export function lockNew(folder: string): LockedFile {
+  for (let number = 1; ; number += 1) {
+    const path = pathOf(folder, number);
+    if (existsSync(path)) continue;
+
+    const locked = tryLock(path);
+    if (locked) return locked;
+  }
+}
+
 /**
- * Reads the database of another service, up to its last durable write; nothing if that fails. It uses neither locks nor
- * shared memory, because the service may run on another machine.
+ * Returns undefined if another service has the database. The lock is on an empty file beside it, so that a backup can
+ * still read the database. The system releases it when its process ends.
+ */
+export function tryLock(path: string, timeoutMs = 0): LockedFile | undefined {
+  let lock: DatabaseSync | undefined;
+  try {
+    lock = new DatabaseSync(`${path}-lock`, { timeout: timeoutMs });
+    lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
+    return { path, lock };
+  } catch (error) {
+    lock?.close();
+    return sqliteCodeOf(error) === SQLITE_BUSY ? undefined : { path, lock: undefined };
+  }
+}
+
+/**
+ * Reads the database of another service, up to its last durable write. Returns no rows if that fails. It uses neither
+ * locks nor shared memory, because the service may run on another machine.
  */
 export function peek(path: string, sql: string): Record<string, SQLOutputValue>[] {
   let database: DatabaseSync | undefined;
@@ -43,54 +94,23 @@ export function peek(path: string, sql: string): Record<string, SQLOutputValue>[
   }
 }
 
-/**
- * Returns undefined if another service has the database. The lock is on an empty file beside it, so that a backup can
- * still read the database. The system releases it when its process ends.
- */
-export function tryLock(path: string, timeout = 0): LockedFile | undefined {
-  let lock: DatabaseSync | undefined;
-  try {
-    lock = new DatabaseSync(`${path}-lock`, { timeout });
-    lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
-    return { path, lock };
-  } catch (error) {
-    lock?.close();
-    return Object(error).errcode === SQLITE_BUSY ? undefined : { path, lock: undefined };
-  }
+/** Returns SQLite's primary result code, which is the low byte of the extended one; 0 for other errors. */
+export function sqliteCodeOf(error: unknown): number {
+  return error instanceof Error && "errcode" in error ? Number(error.errcode) & 0xff : 0;
 }
 
-const ownerOf = (path: string): Owner =>
-  JSON.parse(String(peek(path, "SELECT value FROM meta WHERE name = 'owner'")[0]?.value ?? "{}"));
-
-/** A service that is stopping has closed its ports, but has yet to save its last counts. */
-function waitForLock(path: string, waitMs: number): LockedFile | undefined {
-  return tryLock(path, waitMs) ?? tryLock(path, ownerOf(path).isStopping ? STOP_MS : 0);
+/** Waits for `timeoutMs`, and then for up to STOP_MS more if the owner is stopping. */
+function waitForLock(path: string, timeoutMs: number): LockedFile | undefined {
+  return tryLock(path, timeoutMs) ?? tryLock(path, readOwner(path).isStopping ? STOP_MS : 0);
 }
 
-/** Locks the database that started last: any other has stale counts. Undefined if another service keeps it. */
-export function lockLatest(folder: string): LockedFile | undefined {
-  const startOf = (path: string) => ownerOf(path).startedAt ?? "";
-  const [latest] = pathsIn(folder).sort((a, b) => startOf(b).localeCompare(startOf(a)));
-  return waitForLock(latest ?? pathOf(folder, 1), HANDOVER_MS);
+function listNewestFirst(folder: string): { path: string; owner: Owner }[] {
+  return pathsIn(folder)
+    .map((path) => ({ path, owner: readOwner(path) }))
+    .sort((a, b) => (b.owner.startedAt ?? "").localeCompare(a.owner.startedAt ?? ""));
 }
 
-/** Locks a free database: that of the same name, or else the one that started last, or else a new one. */
-export function lockFree(folder: string, name: string): LockedFile {
-  const ranked = pathsIn(folder).map((path) => {
-    const owner = ownerOf(path);
-    return { path, rank: `${Number(owner.name === name)} ${owner.startedAt ?? ""}` };
-  });
-  for (const [index, { path }] of ranked.sort((a, b) => b.rank.localeCompare(a.rank)).entries()) {
-    const locked = waitForLock(path, index === 0 ? NOTICE_MS : 0);
-    if (locked) return locked;
-  }
-  return lockNew(folder);
-}
-
-export function lockNew(folder: string): LockedFile {
-  for (let number = 1; ; number += 1) {
-    const path = pathOf(folder, number);
-    const locked = !existsSync(path) && tryLock(path);
-    if (locked) return locked;
-  }
+function readOwner(path: string): Owner {
+  const [row] = peek(path, "SELECT value FROM meta WHERE name = 'owner'");
+  return JSON.parse(String(row?.value ?? "{}"));
 }

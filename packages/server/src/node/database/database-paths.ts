@@ -14,7 +14,8 @@ export function pathsIn(folder: string): string[] {
       .map((name) => join(folder, name));
   } catch (error) {
     // Rethrow permission errors: an unreadable folder may hold saved blocks.
-    if (!["ENOENT", "ENOTDIR"].includes(Object(error).code)) throw error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code !== "ENOENT" && code !== "ENOTDIR") throw error;
     return [];
   }
 }

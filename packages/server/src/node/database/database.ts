@@ -1,197 +1,216 @@
-// The database of SQLite in which a node keeps its counts, its changes and its history. See
-// docs/design/saved-counts.md.
+// The SQLite database in which a node keeps its counts, its run-time changes and its history. All work on the file
+// happens in another thread. See docs/design/saved-counts.md.
+//
+// A service starts in three steps: lockStart(), open(), and setOwner() once it has its ports. A command that only works
+// on a file calls openFile() instead.
 
 import { existsSync } from "node:fs";
-import type { Worker } from "node:worker_threads";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
 import type { Logger } from "tidegate-control/base";
-import { startWorker } from "../../base/start-worker.ts";
+import type { Inspection, Statement } from "./database-connection.ts";
 import type { Owner } from "./database-files.ts";
-import type { Calls, Statement } from "./database-worker.ts";
+import { DatabaseThread } from "./database-thread.ts";
+import type { Reply } from "./database-worker.ts";
 
 export type { Owner, Statement };
 
-const WORKER = new URL("./database-worker.ts", import.meta.url);
-
-export const setMeta = (name: string, value: unknown): Statement => [
-  "REPLACE INTO meta VALUES (?, ?)",
-  name,
-  JSON.stringify(value),
-];
-
-/** Returns the remedy for a failed write. */
-export function remedyFor(cause: unknown): string {
-  return messageOf(cause) === "database is locked"
-    ? "close the other program that has it open"
-    : "set data.directory to a writable directory with free space";
-}
+/** The suffixes of the copies that the service may leave beside a database. */
+const COPY_SUFFIXES = [".backup", ".damaged", ".replaced"];
 
 export class Database {
-  path = "";
-  /** Rises when the file was deleted, replaced or damaged. The database is then empty: write everything again. */
-  generation = 0;
-  /** Why its data was incomplete at the start; undefined if there is no sign of that. */
-  loss: string | undefined;
-  /** The databases of replicas in the same folder. */
-  others: readonly string[] = [];
-  /** Whether it was opened by its path, and another process has it. Only read it then. */
-  isInUse = false;
-  /** Whether it was created beside others, for a service that may yet fail to start. */
-  #isSpare = false;
-  #owner: Owner = {};
-  /** Each durable write repeats the owner, so that a new generation gets it too. */
-  #ownerRow: Statement[] = [];
-  #ended: Error | undefined;
-  readonly #worker: Worker;
+  readonly #thread = new DatabaseThread((reply) => this.#followFile(reply));
   readonly #logger: Logger | undefined;
-  /** The thread answers in order. */
-  readonly #calls: PromiseWithResolvers<unknown>[] = [];
+  #path = "";
+  #generation = 0;
+  #atStart: Inspection = { others: [], isInUse: false, isNew: false, loss: undefined };
+  #serviceName = "";
+  /** Undefined until the service has started. */
+  #owner: Owner | undefined;
 
   constructor(logger?: Logger) {
     this.#logger = logger;
-    this.#worker = startWorker(WORKER, { execArgv: ["--disable-warning=ExperimentalWarning"] });
-    this.#worker.on("message", ({ result, error, generation, path = this.path }) => {
-      if (generation !== this.generation)
-        logger?.warn(
-          { file: path },
-          "the database was deleted, replaced or damaged, so its history is lost; saving the counts and changes " +
-            "from memory to a new one. To restore a backup, stop the service first",
-        );
-      this.generation = generation;
-      this.path = path;
-      const call = this.#calls.shift()!;
-      if (this.#calls.length === 0) this.#worker.unref();
-      if (error === undefined) call.resolve(result);
-      else call.reject(new Error(error));
-    });
-    this.#worker.on("error", (error) => {
-      this.#ended = error;
-    });
-    // Answers may still arrive after an error, but not after the exit.
-    this.#worker.on("exit", () => {
-      for (const call of this.#calls.splice(0)) call.reject(this.#ended);
-    });
+  }
+
+  get path(): string {
+    return this.#path;
+  }
+
+  /** Rises when the file was deleted, replaced or damaged. The database is then empty: write everything again. */
+  get generation(): number {
+    return this.#generation;
+  }
+
+  /** Why the data was incomplete at the start; undefined if there is no sign of that. */
+  get loss(): string | undefined {
+    return this.#atStart.loss;
+  }
+
+  /** The paths of the databases of replicas in the same folder. */
+  get others(): readonly string[] {
+    return this.#atStart.others;
+  }
+
+  /** True if openFile() found the file locked by another process. Only read it then. */
+  get isInUse(): boolean {
+    return this.#atStart.isInUse;
   }
 
   /**
-   * Waits until no other service is starting in the folder, and holds up others until setOwner(). Otherwise a second
-   * one, which has no counts to load, would take the port from the first.
+   * Waits until no other service is starting in the folder, and makes others wait until setOwner(). Otherwise a second
+   * service, which has no counts to load, would be faster and take the port from the first.
    */
-  takeTurn(folder: string): Promise<void> {
-    return this.#call("takeTurn", folder);
+  lockStart(folder: string): Promise<void> {
+    return this.#thread.call("lockStart", folder);
   }
 
   /**
-   * Locks a database in a folder. A folder that cannot be written is no error: each write then fails.
-   * @param name tells apart the services that share the folder. Without it, `place` is the path of a database.
-   * @param isAlone whether neither Redis nor a peer has its counts and changes, so that a second database is no use.
+   * Chooses and locks a database in a folder. A folder that cannot be written is no error: each write then fails.
+   * @param serviceName tells apart the services that share the folder.
+   * @param options.isStandalone true without Redis and peers. Only the latest database then has the right counts.
    * @throws TidegateError INVALID_OPTION if it cannot be read: without it, a node would lift blocks and overrides.
    */
-  async open(place: string, name?: string, isAlone = false): Promise<this> {
-    this.path = place;
-    const opened = await this.#call("open", place, name, isAlone).catch(async (cause) => {
-      await this.close();
-      throw this.unreadable(cause);
-    });
-    if (opened === undefined) {
+  async open(folder: string, serviceName: string, { isStandalone = false } = {}): Promise<this> {
+    this.#path = folder;
+    this.#serviceName = serviceName;
+    const inspection = await this.#thread
+      .call("open", folder, serviceName, { isStandalone })
+      .catch((cause) => this.#closeAsUnreadable(cause));
+
+    if (inspection === undefined) {
       await this.close();
       const message =
-        `another service is running with the counts in ${place}. Stop it before you start this one, or give this ` +
+        `another service is running with the counts in ${folder}. Stop it before you start this one, or give this ` +
         "one another data.directory. To run both on the same counts, use Redis or gossip";
       throw new TidegateError("INVALID_OPTION", message, { field: "data.directory" });
     }
-    const { others, isInUse, isNew, loss } = opened;
-    this.others = others;
-    this.loss = loss;
-    this.isInUse = isInUse;
-    this.#owner = { name: name ?? "" };
-    this.#isSpare = isNew && others.length > 0;
-    if (this.#isSpare)
+
+    this.#atStart = inspection;
+    if (this.#isSpare()) {
       this.#logger?.warn(
         { file: this.path },
         "starting without saved counts and history: they are in use by another service",
       );
+    }
     return this;
   }
 
+  /**
+   * Opens a certain file, and locks it unless it is in use.
+   * @throws TidegateError INVALID_OPTION if it cannot be read.
+   */
+  async openFile(path: string): Promise<this> {
+    this.#path = path;
+    this.#atStart = await this.#thread
+      .call("openFile", path)
+      .catch((cause) => this.#closeAsUnreadable(cause));
+    return this;
+  }
+
+  /** Records that the service has started, or is stopping, and releases the lock of lockStart(). Never rejects. */
+  async setOwner(state: Owner): Promise<void> {
+    this.#owner = { name: this.#serviceName, ...this.#owner, ...state };
+
+    // The writers of counts, changes and history report a failing disk.
+    await this.writeDurably().catch(() => undefined);
+    await this.#thread.call("unlockStart").catch(() => undefined);
+  }
+
+  read<Row>(...statement: Statement): Promise<Row[]> {
+    return this.#thread.call("read", statement) as Promise<Row[]>;
+  }
+
+  async readMeta<Value>(name: string): Promise<Value | undefined> {
+    const [row] = await this.read<{ value: string }>("SELECT value FROM meta WHERE name = ?", name);
+    return row === undefined ? undefined : JSON.parse(row.value);
+  }
+
+  /** Reads one of `others`. Returns no rows if that fails. */
+  peek<Row>(path: string, sql: string): Promise<Row[]> {
+    return this.#thread.call("peek", path, sql) as Promise<Row[]>;
+  }
+
+  /** Runs a transaction that survives a kill. Without statements, it only updates `generation`. */
+  write(...statements: Statement[]): Promise<void> {
+    return this.#thread.call("write", statements, { isDurable: false });
+  }
+
+  /** Runs a transaction that also survives a loss of power. It repeats the owner, so a new generation gets it too. */
+  writeDurably(...statements: Statement[]): Promise<void> {
+    const saveOwner = this.#owner === undefined ? [] : [setMeta("owner", this.#owner)];
+    return this.#thread.call("write", [...statements, ...saveOwner], { isDurable: true });
+  }
+
+  /** Removes the saved counts from the disk, and reports the files that may still have their keys. Never rejects. */
+  async eraseCounts(): Promise<void> {
+    if (!existsSync(this.path)) return;
+
+    const files = COPY_SUFFIXES.map((suffix) => this.path + suffix).filter(existsSync);
+    for (const other of this.others) {
+      const rows = await this.peek(other, "SELECT 1 FROM counts LIMIT 1");
+      if (rows.length > 0) files.push(other);
+    }
+
+    const failure = await this.#thread.call("eraseCounts").catch(messageOf);
+    if (failure) files.push(this.path);
+
+    if (files.length > 0) {
+      this.#logger?.warn(
+        { files, reason: failure },
+        "data.counts is false, but these files may still contain keys that were saved earlier",
+      );
+    }
+  }
+
+  /** Makes a backup beside the database, and returns its path. */
+  copy(suffix: string): Promise<string> {
+    return this.#thread.call("copy", suffix);
+  }
+
+  close(): Promise<void> {
+    return this.#thread.close({ deletesFile: this.#isSpare() });
+  }
+
+  /** Returns the error for a database that cannot be read, with a remedy. */
   unreadable(cause: unknown): TidegateError {
-    const remedy = /^EACCES/.test(messageOf(cause))
+    const remedy = messageOf(cause).startsWith("EACCES")
       ? "Give the folder and its files to the user of the service"
       : "Restore it, or remove it to start without its data";
     const message = `${this.path} cannot be read: ${messageOf(cause)}. ${remedy}`;
     return new TidegateError("INVALID_OPTION", message, { field: "data.directory", cause });
   }
 
-  /** Records that the service has started, or is stopping. A service that cannot start must not leave its name. */
-  async setOwner(state: Owner): Promise<void> {
-    this.#isSpare = false;
-    this.#owner = { ...this.#owner, ...state };
-    this.#ownerRow = [setMeta("owner", this.#owner)];
-    // Each user of the database reports its own failures.
-    await this.writeDurably().catch(() => undefined);
-    await this.#call("takeTurn").catch(() => undefined);
+  async #closeAsUnreadable(cause: unknown): Promise<never> {
+    await this.close();
+    throw this.unreadable(cause);
   }
 
-  read<Row>(...statement: Statement): Promise<Row[]> {
-    return this.#call("read", statement) as Promise<Row[]>;
+  /** Whether the file was created beside others, for a service that has not started yet and may never start. */
+  #isSpare(): boolean {
+    return this.#atStart.isNew && this.others.length > 0 && this.#owner === undefined;
   }
 
-  async readMeta<Value>(name: string): Promise<Value | undefined> {
-    const [row] = await this.read<{ value: string }>("SELECT value FROM meta WHERE name = ?", name);
-    return row && JSON.parse(row.value);
-  }
-
-  /** Reads one of `others`. Returns no rows if that fails. */
-  peek<Row>(path: string, sql: string): Promise<Row[]> {
-    return this.#call("peek", path, sql) as Promise<Row[]>;
-  }
-
-  /** Runs a transaction that outlasts a kill. Without statements, it only updates `generation`. */
-  write(...statements: Statement[]): Promise<void> {
-    return this.#call("write", statements, false);
-  }
-
-  /** Runs a transaction that also outlasts a loss of power. */
-  writeDurably(...statements: Statement[]): Promise<void> {
-    return this.#call("write", [...statements, ...this.#ownerRow], true);
-  }
-
-  /** Removes the saved counts from the disk, and reports the files that may still have their keys. Never rejects. */
-  async eraseCounts(): Promise<void> {
-    if (!existsSync(this.path)) return;
-    const files = [".backup", ".damaged", ".replaced"]
-      .map((ending) => this.path + ending)
-      .filter(existsSync);
-    for (const other of this.others)
-      if ((await this.peek(other, "SELECT 1 FROM counts LIMIT 1")).length > 0) files.push(other);
-    const reason = await this.#call("eraseCounts").catch(messageOf);
-    if (reason) files.push(this.path);
-    if (files.length > 0)
+  #followFile({ generation, path = this.#path }: Reply): void {
+    if (generation !== this.#generation) {
       this.#logger?.warn(
-        { files, reason },
-        "data.counts is false, but these files may still contain keys that were saved earlier",
+        { file: path },
+        "the database was deleted, replaced or damaged, so its history is lost; saving the counts and changes " +
+          "from memory to a new one. To restore a backup, stop the service first",
       );
+    }
+    this.#generation = generation;
+    this.#path = path;
   }
+}
 
-  /** Makes a backup beside the database, and returns its path. */
-  copy(ending: string): Promise<string> {
-    return this.#call("copy", ending);
-  }
+/** Returns the statement that stores a value as JSON, for readMeta(). */
+export function setMeta(name: string, value: unknown): Statement {
+  return ["REPLACE INTO meta VALUES (?, ?)", name, JSON.stringify(value)];
+}
 
-  async close(): Promise<void> {
-    const closed = this.#call("close", this.#isSpare);
-    this.#ended ??= new Error("the database is closed");
-    await closed.catch(() => undefined);
-    await this.#worker.terminate();
-  }
-
-  #call<Name extends keyof Calls>(name: Name, ...args: Parameters<Calls[Name]>) {
-    if (this.#ended) return Promise.reject(this.#ended);
-    const call = Promise.withResolvers();
-    this.#calls.push(call);
-    this.#worker.ref();
-    this.#worker.postMessage([name, ...args]);
-    return call.promise as Promise<ReturnType<Calls[Name]>>;
-  }
+/** Returns the remedy for a failed write. */
+export function remedyFor(cause: unknown): string {
+  return messageOf(cause) === "database is locked"
+    ? "close the other program that has it open"
+    : "set data.directory to a writable directory with free space";
 }

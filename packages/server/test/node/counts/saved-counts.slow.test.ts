@@ -122,9 +122,9 @@ test("services start in turn, so that one without the counts cannot take the por
   const directory = temporaryFolder("admin");
   const isFree = () => query(join(directory, "start-lock"), "BEGIN EXCLUSIVE");
   const [first, second] = [new Database(), new Database()];
-  await first.takeTurn(directory);
+  await first.lockStart(directory);
   await first.open(directory, "");
-  const turn = second.takeTurn(directory);
+  const turn = second.lockStart(directory);
   assert.equal(await Promise.race([turn, sleep(300, systemTimers).then(() => "waits")]), "waits");
   await first.setOwner({});
   await turn;
