@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createHmac, hash } from "node:crypto";
-import { brotliCompressSync } from "node:zlib";
+import { brotliCompressSync, crc32 } from "node:zlib";
 import { createLimiter } from "tidegate";
 import { type RedisStoreOptions, redisStore } from "tidegate/redis";
 import { createClient, localFallback } from "tidegate-client";
@@ -190,11 +190,16 @@ test("a peer rejects a request of a newer kind", async () => {
   assert.deepEqual(asked, []);
 });
 
-/** Also removes the checksum, which is optional. */
-const editChanges = (edit: Edit) =>
-  editFiles(readSample("data-files"), /changes/, (text) =>
-    edit(text).replace(/,"checksum":\d+/, ""),
-  );
+/** Edits the head and the pages of the changes, and gives the head the checksum of the new pages. */
+function editChanges(edit: Edit): DataFiles {
+  const files = editFiles(readSample("data-files"), /changes/, edit);
+  const head = JSON.parse(files["meta/changes"]!);
+  let checksum = 0;
+  for (let id = head.first; id <= head.last; id += 1) {
+    checksum = crc32(files[`changes/${id}`]!, checksum);
+  }
+  return { ...files, "meta/changes": JSON.stringify({ ...head, checksum }) };
+}
 
 test("a service does not start on a file of changes in a newer format", (context) => {
   const files = editChanges((text) => text.replace('"format":2', '"format":3'));

@@ -23,7 +23,6 @@ const entries = {
 
 /** The file that `tidegate migrate` leaves in the folder of a node. */
 export const MIGRATED = "migrated";
-const OLD_FILES = ["counts", "changes.jsonl", "changes.history"];
 
 export const dataSchema = {
   data: optional(section(entries, "{ directory: /var/lib/tidegate }"), { default: {} }),
@@ -66,23 +65,20 @@ export async function findUnread(
   if (settings.store !== "memory") return findUnmigrated(settings, { file, directory });
   if (folder === undefined) return [];
   const warnings: string[] = [];
-  if (existsSync(join(folder, MIGRATED)))
+  if (existsSync(join(folder, MIGRATED))) {
     warnings.push(
       `${folder} was migrated to Redis, so its counts and changes are out of date; set store to that Redis, or ` +
         `delete the file "${MIGRATED}" in that folder to continue without Redis`,
     );
-  const old = OLD_FILES.filter((name) => existsSync(join(folder, name)));
-  if (old.length > 0)
-    warnings.push(
-      `${folder} has data of an earlier version, which is ignored; delete ${old.join(", ")}`,
-    );
+  }
   const folders = existsSync(folder) ? [] : await nodeFoldersIn(dirname(folder)).catch(() => []);
   const others = folders.map((path) => basename(path));
-  if (others.length > 0)
+  if (others.length > 0) {
     warnings.push(
       `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
         `stop it and replace that folder with the old one: ${listFirstNames(others)}`,
     );
+  }
   return warnings;
 }
 

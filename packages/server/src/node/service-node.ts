@@ -127,7 +127,9 @@ async function openData(settings: Parameters<typeof openNode>[0], dependencies: 
   const database = new Database(logger);
   await database.lockStart(folder);
   const isAlone = !dependencies.store && store === "memory" && !settings.peers;
-  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, { isStandalone: isAlone });
+  await database.open(folder, `${hostname()} ${host} ${settings.peers?.port ?? ""}`, {
+    isStandalone: isAlone,
+  });
   // Beside a Redis, the counts may still wait for `tidegate migrate`.
   if (!data.counts && (isAlone || settings.peers)) await database.eraseCounts();
   const savesCounts = !dependencies.store && (store === "memory" || settings.peers) && data.counts;

@@ -1,13 +1,19 @@
-// The log of changes in the database. A row has a page of changes, a line of JSON each. The head names the rows that
-// count, so a large write can take many ticks of the event loop, and still be atomic.
+// Keeps the log of run-time changes, such as overrides and grants, in the node's SQLite database.
+//
+// Each row of the table `changes` holds a page of changes, as JSON Lines. A head record in `meta` names the range of
+// rows that is valid. We write the pages first and commit them by replacing the head, so a large save can yield to the
+// event loop between pages and still be atomic.
 
 import { crc32 } from "node:zlib";
 import { messageOf } from "tidegate/internal/platform";
 import { type Change, ChangeLog, DAMAGED, PAGE_BYTES, parseChange } from "tidegate-control";
-import { type Database, remedyFor, setMeta } from "../database/database.ts";
+import { type Database, remedyFor, type Statement, setMeta } from "../database/database.ts";
 
 const FORMAT = 2;
-const SELECT = `SELECT 0 AS id, value AS page FROM meta WHERE name = 'changes'
+const HEAD_ID = 0;
+
+/** A replica may be writing while we read. A single statement sees the head and the pages in one snapshot. */
+const SELECT_HEAD_AND_PAGES = `SELECT ${HEAD_ID} AS id, value AS page FROM meta WHERE name = 'changes'
   UNION ALL SELECT id, page FROM changes ORDER BY id`;
 
 interface Row {
@@ -15,20 +21,34 @@ interface Row {
   readonly page: string;
 }
 
-/** The ids of the rows that count, and the CRC-32 of their pages. */
-interface Rows {
-  first: number;
-  last: number;
-  checksum: number;
+/** The rows from the id `first` to `last` inclusive, and the CRC-32 of their pages. */
+interface RowRange {
+  readonly first: number;
+  readonly last: number;
+  readonly checksum: number;
+}
+
+interface StoredLog {
+  readonly log: ChangeLog;
+  readonly range: RowRange;
+}
+
+/** What the database held after the last read or save. The next save compares the log with it. */
+interface Checkpoint {
+  readonly range: RowRange;
+  readonly metadataJson: string;
+  /** The log's own array, not a copy. A log appends to its array, but replaces it when it drops changes. */
+  readonly changes: readonly Change[];
+  readonly savedCount: number;
 }
 
 export class SavedChanges {
   readonly #database: Database;
-  #rows: Rows = { first: 1, last: 0, checksum: 0 };
-  /** The log's list at the last save. The rows have its first `#count` changes. */
-  #changes: readonly Change[] = [];
-  #count = 0;
-  #head = "";
+  #checkpoint: Checkpoint | undefined;
+  /**
+   * The generation of the database that has our rows. If its file is deleted, replaced or damaged, the database starts
+   * again empty with a higher generation, and we must write the whole log again.
+   */
   #generation = 0;
 
   constructor(database: Database) {
@@ -36,106 +56,207 @@ export class SavedChanges {
   }
 
   /**
-   * Returns the log, with the changes of replicas in the same folder; undefined if there is none.
-   * @throws TidegateError INVALID_OPTION if it cannot be read.
+   * Returns this node's log, merged with those of the replicas in the same folder. Undefined if none has a log.
+   * @throws TidegateError INVALID_OPTION if this node's own log cannot be read.
    */
   async read(): Promise<ChangeLog | undefined> {
-    const database = this.#database;
-    const own = await database
-      .read<Row>(SELECT)
-      .then(parseRows)
-      .catch((cause) => Promise.reject(database.unreadable(cause)));
-    const logs = own ? [own.log] : [];
-    if (own) this.#saved(own.log, own.rows, own.log.changes.length);
-    for (const path of database.others) {
-      const other = await database
-        .peek<Row>(path, SELECT)
-        .then(parseRows)
-        .catch(() => undefined);
-      if (other) logs.push(other.log);
+    const logs: ChangeLog[] = [];
+
+    const own = await this.#readOwn();
+    if (own !== undefined) {
+      this.#checkpoint = createCheckpoint(own.log, own.range, own.log.changes.length);
+      logs.push(own.log);
     }
-    // The latest compaction goes first, so that an older log cannot bring dropped changes back.
-    const [log, ...rest] = logs.sort((a, b) => b.compactedAt.localeCompare(a.compactedAt));
-    for (const change of rest.flatMap(({ changes }) => changes))
-      if (log!.lacks(change)) log!.add(change);
-    return log;
+
+    for (const path of this.#database.others) {
+      const replica = await this.#readReplica(path);
+      if (replica !== undefined) {
+        logs.push(replica.log);
+      }
+    }
+
+    return mergeLogs(logs);
   }
 
   /**
-   * Writes the log, and the changes that it is about to get. Call it once at a time.
-   * @throws Error with a remedy.
+   * Saves the log durably. Calls must not overlap.
+   * @param pending changes to write ahead. The caller must add them to the log once they are saved.
+   * @throws Error whose message includes a remedy.
    */
-  async save(log: ChangeLog, coming: readonly Change[] = []): Promise<void> {
-    if (this.#head === "" && log.changes.length + coming.length === 0) return;
+  async save(log: ChangeLog, pending: readonly Change[] = []): Promise<void> {
+    const isEmpty = log.changes.length === 0 && pending.length === 0;
+    if (isEmpty && this.#checkpoint === undefined) {
+      return;
+    }
+
     try {
-      do await this.#write(log, coming);
-      while (this.#generation !== this.#database.generation);
+      do {
+        await this.#write(log, pending);
+      } while (this.#wasFileLostSince(this.#generation));
     } catch (cause) {
-      const remedy = remedyFor(cause);
-      throw new Error(`${this.#database.path} cannot be written (${messageOf(cause)}); ${remedy}`, {
-        cause,
-      });
+      const message = `${this.#database.path} cannot be written (${messageOf(cause)}); ${remedyFor(cause)}`;
+      throw new Error(message, { cause });
     }
   }
 
-  async #write(log: ChangeLog, coming: readonly Change[]): Promise<void> {
-    const database = this.#database;
-    const { generation } = database;
-    const appends = log.changes === this.#changes && generation === this.#generation;
-    const added = [...log.changes.slice(appends ? this.#count : 0), ...coming];
-    if (appends && added.length === 0 && JSON.stringify(headOf(log)) === this.#head)
-      return database.write();
-    const { last } = this.#rows;
-    const rows = appends ? { ...this.#rows } : { first: last + 1, last, checksum: 0 };
-    let page = "";
-    for (const [index, change] of added.entries()) {
-      page += `${JSON.stringify(change)}\n`;
-      if (page.length < PAGE_BYTES && index < added.length - 1) continue;
-      rows.last += 1;
-      rows.checksum = crc32(page, rows.checksum);
-      await database.write(["REPLACE INTO changes VALUES (?, ?)", rows.last, page]);
-      page = "";
+  async #readOwn(): Promise<StoredLog | undefined> {
+    try {
+      return parseRows(await this.#database.read<Row>(SELECT_HEAD_AND_PAGES));
+    } catch (cause) {
+      throw this.#database.unreadable(cause);
     }
-    if (generation !== database.generation) return;
-    await database.writeDurably(setMeta("changes", { format: FORMAT, ...headOf(log), ...rows }), [
-      "DELETE FROM changes WHERE id < ? OR id > ?",
-      rows.first,
-      rows.last,
-    ]);
+  }
+
+  async #readReplica(path: string): Promise<StoredLog | undefined> {
+    try {
+      return parseRows(await this.#database.peek<Row>(path, SELECT_HEAD_AND_PAGES));
+    } catch {
+      // Another replica's damaged file must not keep this node from starting.
+      return undefined;
+    }
+  }
+
+  /** Makes one attempt to save. It appends if it can, and otherwise rewrites the log. */
+  async #write(log: ChangeLog, pending: readonly Change[]): Promise<void> {
+    const { generation } = this.#database;
+    const checkpoint = this.#checkpoint;
+    const canAppend =
+      checkpoint?.changes === log.changes && !this.#wasFileLostSince(this.#generation);
+    const savedCount = canAppend ? checkpoint.savedCount : 0;
+    const unsaved = [...log.changes.slice(savedCount), ...pending];
+
+    const isUpToDate =
+      canAppend &&
+      unsaved.length === 0 &&
+      checkpoint.metadataJson === JSON.stringify(metadataOf(log));
+    if (isUpToDate) {
+      // The file may have been lost since the last save. An empty write makes the database check.
+      await this.#database.write();
+      return;
+    }
+
+    // The old rows must stay valid until the commit, so a rewrite starts after them.
+    const start = canAppend ? checkpoint.range : emptyRangeAfter(checkpoint?.range.last ?? HEAD_ID);
+    const range = await this.#appendPages(start, unsaved);
+    if (this.#wasFileLostSince(generation)) {
+      // Some pages may have gone with the old file. Commit nothing, and let save() try again.
+      return;
+    }
+
+    await this.#commit(log, range);
     this.#generation = generation;
-    this.#saved(log, rows, log.changes.length + coming.length);
+    this.#checkpoint = createCheckpoint(log, range, log.changes.length + pending.length);
   }
 
-  #saved(log: ChangeLog, rows: Rows, count: number): void {
-    this.#rows = rows;
-    this.#head = JSON.stringify(headOf(log));
-    this.#changes = log.changes;
-    this.#count = count;
+  /** Returns the range, extended by the new rows. */
+  async #appendPages(range: RowRange, changes: readonly Change[]): Promise<RowRange> {
+    let { last, checksum } = range;
+    for (const page of toPages(changes)) {
+      last += 1;
+      checksum = crc32(page, checksum);
+      await this.#database.write(["REPLACE INTO changes VALUES (?, ?)", last, page]);
+    }
+    return { first: range.first, last, checksum };
+  }
+
+  #commit(log: ChangeLog, range: RowRange): Promise<void> {
+    const replaceHead = setMeta("changes", { format: FORMAT, ...metadataOf(log), ...range });
+    const deleteOtherRows: Statement = [
+      "DELETE FROM changes WHERE id < ? OR id > ?",
+      range.first,
+      range.last,
+    ];
+    return this.#database.writeDurably(replaceHead, deleteOtherRows);
+  }
+
+  #wasFileLostSince(generation: number): boolean {
+    return this.#database.generation !== generation;
   }
 }
 
-const headOf = ({ secret, compactedAt, home }: ChangeLog) => ({ secret, compactedAt, home });
+function metadataOf({ secret, compactedAt, home }: ChangeLog) {
+  return { secret, compactedAt, home };
+}
 
-function parseRows([head, ...rows]: readonly Row[]) {
-  if (head?.id !== 0) return undefined;
-  try {
-    const stated = JSON.parse(head.page);
-    const { format, secret, compactedAt, home, first, last } = stated;
-    const pages = rows.filter(({ id }) => id >= first && id <= last);
-    const checksum = pages.reduce((sum, { page }) => crc32(page, sum), 0);
-    // The first versions of this format wrote no checksum.
-    const isIntact =
-      pages.length === last - first + 1 && checksum === (stated.checksum ?? checksum);
-    if (format === FORMAT && isIntact) {
-      const log = new ChangeLog(secret);
-      for (const line of pages.flatMap(({ page }) => page.trimEnd().split("\n"))) {
-        const change = parseChange(line);
-        if (log.lacks(change)) log.add(change);
-      }
-      return { log: Object.assign(log, { compactedAt, home }), rows: { first, last, checksum } };
+function createCheckpoint(log: ChangeLog, range: RowRange, savedCount: number): Checkpoint {
+  return { range, metadataJson: JSON.stringify(metadataOf(log)), changes: log.changes, savedCount };
+}
+
+function emptyRangeAfter(id: number): RowRange {
+  return { first: id + 1, last: id, checksum: 0 };
+}
+
+/** Serialises one page at a time, so that a long log does not block the event loop. */
+function* toPages(changes: readonly Change[]): Generator<string> {
+  let page = "";
+  for (const change of changes) {
+    page += `${JSON.stringify(change)}\n`;
+    if (page.length >= PAGE_BYTES) {
+      yield page;
+      page = "";
     }
-  } catch {
-    // Its message could show the secret.
   }
-  throw new Error(DAMAGED);
+
+  if (page !== "") {
+    yield page;
+  }
+}
+
+/** A stale log may hold changes that another has compacted away. The most recently compacted log rejects those. */
+function mergeLogs(logs: readonly ChangeLog[]): ChangeLog | undefined {
+  const [latest, ...others] = logs.toSorted((a, b) => b.compactedAt.localeCompare(a.compactedAt));
+  if (latest === undefined) {
+    return undefined;
+  }
+
+  for (const other of others) {
+    addMissing(latest, other.changes);
+  }
+  return latest;
+}
+
+function addMissing(log: ChangeLog, changes: readonly Change[]): void {
+  for (const change of changes) {
+    if (log.lacks(change)) {
+      log.add(change);
+    }
+  }
+}
+
+/**
+ * Returns undefined if no log was ever committed.
+ * @throws Error if the log is damaged, or in another format.
+ */
+function parseRows([head, ...rows]: readonly Row[]): StoredLog | undefined {
+  if (head?.id !== HEAD_ID) {
+    return undefined;
+  }
+
+  try {
+    return parseLog(head.page, rows);
+  } catch {
+    // A JSON error may quote its input, and the head contains the log's secret. So the cause is left out.
+    throw new Error(DAMAGED);
+  }
+}
+
+function parseLog(headJson: string, rows: readonly Row[]): StoredLog {
+  const head = JSON.parse(headJson);
+  const { first, last } = head;
+  const pages = rows.filter(({ id }) => id >= first && id <= last).map(({ page }) => page);
+  const checksum = pages.reduce((sum, page) => crc32(page, sum), 0);
+
+  const hasAllPages = pages.length === last - first + 1;
+  if (head.format !== FORMAT || !hasAllPages || checksum !== head.checksum) {
+    throw new Error(DAMAGED);
+  }
+
+  const log = new ChangeLog(head.secret);
+  const lines = pages.flatMap((page) => page.trimEnd().split("\n"));
+  addMissing(log, lines.map(parseChange));
+
+  // A log rejects changes older than its compaction, even those that are still in force. So the cutoff is set last.
+  log.compactedAt = head.compactedAt;
+  log.home = head.home;
+  return { log, range: { first, last, checksum } };
 }

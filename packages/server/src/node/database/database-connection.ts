@@ -147,7 +147,10 @@ export class DatabaseConnection {
   }
 
   eraseCounts(): void {
-    const deletes: Statement[] = [["DELETE FROM counts"], ["DELETE FROM meta WHERE name = 'times'"]];
+    const deletes: Statement[] = [
+      ["DELETE FROM counts"],
+      ["DELETE FROM meta WHERE name = 'times'"],
+    ];
     this.write(deletes, { isDurable: true });
 
     // Free pages and the write-ahead log still contain the deleted keys.
@@ -229,7 +232,9 @@ export class DatabaseConnection {
   #startAnewIfReplaced(): void {
     const state = this.#state;
     const isReplaced =
-      state.mode === "writing" ? !state.watch.isIntact() : this.#hasTables && !existsSync(this.path);
+      state.mode === "writing"
+        ? !state.watch.isIntact()
+        : this.#hasTables && !existsSync(this.path);
     if (isReplaced) this.#startAnew(".replaced");
   }
 

@@ -3,16 +3,8 @@
 
 import { join } from "node:path";
 import { parentPort } from "node:worker_threads";
-import { messageOf } from "tidegate/internal/platform";
 import { DatabaseConnection, type Statement } from "./database-connection.ts";
-import {
-  type LockedFile,
-  lockFree,
-  lockLatest,
-  peek,
-  STOP_MS,
-  tryLock,
-} from "./database-files.ts";
+import { type LockedFile, lockFree, lockLatest, peek, STOP_MS, tryLock } from "./database-files.ts";
 
 export type Calls = typeof CALLS;
 
@@ -72,7 +64,7 @@ function run(name: keyof Calls, args: unknown[]): Pick<Reply, "result" | "error"
   try {
     return { result: Reflect.apply(CALLS[name], undefined, args) };
   } catch (error) {
-    return { error: messageOf(error) };
+    return { error: error instanceof Error ? error.message : String(error) };
   }
 }
 

@@ -173,7 +173,7 @@ test("data.counts: false removes earlier keys from the disk, and keeps the block
   assert.doesNotMatch(second.log(), /deleted, replaced or damaged/);
 });
 
-test("a start reports a directory that is not writable, and files of an earlier version", async (t) => {
+test("a start reports a directory that is not writable", async (t) => {
   const directory = temporaryFolder("admin");
   const data = join(directory, "tidegate.data");
   writeFileSync(data, "");
@@ -181,9 +181,8 @@ test("a start reports a directory that is not writable, and files of an earlier 
   assert.match(banner, /lost when it stops: \S+tidegate\.data is not writable/);
   await stop("SIGTERM");
   rmSync(data);
-  mkdirSync(join(data, "port-0/counts"), { recursive: true });
   const { log } = await serve(t, directory, policies(1_000));
-  await eventually(() => assert.match(log(), /earlier version, which is ignored; delete counts/));
+  await eventually(() => assert.match(log(), /"started"/));
   assert.doesNotMatch(log(), /experimental/i);
 });
 
