@@ -1,4 +1,5 @@
-// The configuration of a service: the sections of all features, and their load from the file and the environment.
+// The configuration of a service. Each feature declares and checks its own settings. This file joins them into one
+// schema, and loads it from the file and the environment.
 
 import { concurrency, fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import {
@@ -28,7 +29,7 @@ import { policyFeature } from "./node/policy-settings.ts";
 import { storeFeature } from "./node/store/store-settings.ts";
 import { telemetrySchema, tracingFeature } from "./telemetry/telemetry-settings.ts";
 
-/** Most settings without effect to list. */
+/** The most warnings about settings without effect that a load lists. */
 const MAX_UNUSED = 20;
 
 const timeout = optional(duration({ range: "from 1ms to 1h", maxMs: 3_600_000 }), {
@@ -66,7 +67,7 @@ export const configurationSchema = section(
  */
 export type Configuration = OutputOf<typeof configurationSchema>;
 
-/** The single settings, each with its variable. */
+/** The settings that have a single value, such as `redis.prefix`. Each has an environment variable. */
 export const SETTINGS = listSettings(configurationSchema);
 
 /** All environment variables. */
@@ -78,14 +79,19 @@ export const VARIABLES = [
 
 const portsDiffer: Feature<Configuration> = {
   check(configuration, loading) {
-    const names = new Map<unknown, string>();
+    const settingByPort = new Map<unknown, string>();
     for (const { name, schema } of SETTINGS) {
+      // Port 0 is any free one, so it never clashes.
       const port = valueAt(configuration, name);
       if (!notesOf(schema).isPort || !port || loading.isWrong(name)) continue;
-      const other = names.get(port);
-      const problem = { wrong: `must differ from ${other}`, got: `${port} for both` };
-      if (other === undefined) names.set(port, name);
-      else loading.report(name, problem, loading.isSet(name) ? name : other);
+
+      const other = settingByPort.get(port);
+      if (other === undefined) {
+        settingByPort.set(port, name);
+      } else {
+        const blamed = loading.isSet(name) ? name : other;
+        loading.report(name, { wrong: `must differ from ${other}`, got: `${port} for both` }, blamed);
+      }
     }
   },
 };
@@ -134,50 +140,56 @@ export type LoadedConfiguration = {
 
 /**
  * Reads the file and the variables, without the checks across settings. `load.settings` has their valid part.
- * @param instead replaces keys of the file.
+ * @param replacements replace top-level keys of the file.
  */
-export function readSettings(options: LoadOptions, instead?: object) {
+export function readSettings(options: LoadOptions, replacements?: object) {
   const found = findFile(options);
-  const file =
-    found.bytes &&
-    new YamlFile(found.name, found.bytes, {
-      requiredContent: "`policies`, as in docs/configuration.md",
-      maxBytes: MAX_FILE_BYTES,
-      // A file without aliases has at most one value for every two bytes.
-      maxValues: Math.max(1_000_000, Math.ceil(found.bytes.length / 2)),
-      isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
-    });
-  const { translated, environment } = options;
-  const policies = environment.TIDEGATE_APPLICATIONS?.trim() === "true" ? {} : EXAMPLE_POLICIES;
-  const data =
-    file || found.problem
-      ? file?.data && merge(file.data, translated)
-      : (translated ?? { policies });
-  return {
-    found,
-    load: new Loading(configurationSchema, {
-      ...options,
-      data: instead ? { ...(data as object), ...instead } : data,
-      file,
-    }),
-  };
+  const file = found.bytes === undefined ? undefined : parseFile(found.name, found.bytes);
+
+  // A file that cannot be read or parsed has its problems already, and yields no data.
+  let data: unknown = file?.data;
+  if (data) data = merge(data, options.translated);
+  if (file === undefined && !found.problem) data = dataWithoutFile(options);
+  if (replacements) data = { ...(data as object), ...replacements };
+
+  return { found, load: new Loading(configurationSchema, { ...options, data, file }) };
+}
+
+function parseFile(name: string, bytes: Buffer): YamlFile {
+  return new YamlFile(name, bytes, {
+    requiredContent: "`policies`, as in docs/configuration.md",
+    maxBytes: MAX_FILE_BYTES,
+    // A file without aliases has at most one value for every two bytes.
+    maxValues: Math.max(1_000_000, Math.ceil(bytes.length / 2)),
+    isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
+  });
+}
+
+/** Returns the settings that `tidegate ratelimit` has translated, or else the examples. Applications bring their own. */
+function dataWithoutFile({ translated, environment }: LoadOptions): object {
+  const showsApplications = environment.TIDEGATE_APPLICATIONS?.trim() === "true";
+  return translated ?? { policies: showsApplications ? {} : EXAMPLE_POLICIES };
 }
 
 /** Loads and checks a configuration. All problems are returned together; none is thrown. */
 export async function loadConfiguration(options: LoadOptions): Promise<LoadedConfiguration> {
   const { found, load } = readSettings(options);
   await load.run(FEATURES);
+
   const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
   const problems = sortProblems([found.problem ?? [], load.problems].flat());
   const versions = [found.version, ...load.watched];
   if (problems.length > 0) return { problems, warnings, versions };
-  const more = load.unused.splice(MAX_UNUSED).length;
-  if (more > 0) load.unused.push(`${more} more settings have no effect`);
+
+  const unused = load.unused.slice(0, MAX_UNUSED);
+  const unlisted = load.unused.length - unused.length;
+  if (unlisted > 0) unused.push(`${unlisted} more settings have no effect`);
+
   return {
     configuration: load.settings,
-    file: found.bytes && found.name,
+    file: found.bytes === undefined ? undefined : found.name,
     variables: [...load.variables.values()],
-    warnings: [...warnings, ...load.warnings, ...load.unused],
+    warnings: [...warnings, ...load.warnings, ...unused],
     versions,
   };
 }

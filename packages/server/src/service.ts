@@ -7,13 +7,14 @@ import { createQueue, type Logger, systemTimers, type Timers, within } from "tid
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import type { Configuration } from "./configuration.ts";
-import { createReloads, type Reloaded, type Reloads } from "./configuration-reload.ts";
+import { type Reloaded, Reloader } from "./configuration-reload.ts";
 import type { Frontend, FrontendContext, OpenFrontend } from "./frontends/frontend.ts";
 import { createPolicyRules, type FrontendName, NAMED_FRONTENDS } from "./frontends/frontends.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
-import { openNode } from "./node/service-node.ts";
+import { openNode, type ServiceNode } from "./node/service-node.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
+import type { Infrastructure } from "./telemetry/infrastructure.ts";
 import { createLogger } from "./telemetry/logger.ts";
 import { MetricRegistry } from "./telemetry/metric-registry.ts";
 
@@ -72,6 +73,9 @@ export type FrontendList = readonly (readonly [
   Pick<Frontend<never, Configuration>, "open">,
 ])[];
 
+type OpenFrontends = Map<string, OpenFrontend<Configuration>>;
+
+/** Like startService(), for commands that choose their own frontends. */
 export async function startWithFrontends(
   configuration: Configuration,
   frontendList: FrontendList = NAMED_FRONTENDS,
@@ -81,119 +85,174 @@ export async function startWithFrontends(
   const budget = new ConnectionBudget(timers);
   const infrastructure = { logger, timers, budget, metrics: new MetricRegistry() };
   const onlyWatches = frontendList.every(([name]) => name === "admin");
-  const nodeAround = { ...ports, ...infrastructure, onlyWatches };
-  const frontends = new Map<string, OpenFrontend<Configuration>>();
-  /** Closed in reverse order. */
-  const closers: (() => unknown)[] = [() => budget.stop()];
-  const drainFrontends = (graceMs: number) =>
-    Promise.allSettled(Array.from(frontends.values(), (frontend) => frontend.drain?.(graceMs)));
-  async function close(): Promise<void> {
-    await drainFrontends(0);
-    for (const closer of closers.toReversed()) await closer();
-  }
-  async function open() {
-    const tracing = await openTracing(configuration, timers, logger);
-    closers.push(() => tracing?.close());
-    const node = await openNode(configuration, createPolicyRules(configuration), nodeAround);
-    node.servesExamples = servesExamples;
-    closers.push(node.close);
-    const { limiter, readiness, gossip } = node;
-    const { secure, stop } = watchCertificates(configuration, gossip?.transport, infrastructure);
-    closers.push(stop);
-    const context: FrontendContext = {
-      ...infrastructure,
-      node,
-      limiter,
-      readiness,
-      secure,
-      tracing,
-      access: new Access(configuration, limiter, infrastructure),
-      unexpected: createFaultLog(logger, timers),
-      httpRoutes: {},
-      grpcServices: [],
-    };
-    await openFrontends(frontendList, context, configuration, frontends);
-    return context;
-  }
-  const { node, access } = await open().catch(async (error: unknown) => {
-    await close();
+
+  const resources = new OpenResources();
+  resources.onClose(() => budget.stop());
+
+  let context: FrontendContext;
+  try {
+    context = await openContext(configuration, { ...ports, onlyWatches }, infrastructure, resources);
+    context.node.servesExamples = servesExamples;
+    await openFrontends(frontendList, context, configuration, resources.frontends);
+  } catch (error) {
+    await resources.close();
     throw error;
-  });
-  const addresses = addressesOf([...frontends, ["peers", node.gossip]]);
-  logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
-  async function drain(): Promise<void> {
-    const { delay: delayMs, timeout: timeoutMs } = configuration.drain;
-    logger.info({ delayMs, timeoutMs }, "draining");
-    node.readiness.startDraining();
-    if (delayMs) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
-    const clean = await within(timeoutMs, timers, drainFrontends(timeoutMs));
-    if (!clean)
-      logger.warn(
-        { timeoutMs },
-        "calls in flight were cut off, because they did not finish within drain.timeout",
-      );
-    await close();
-    logger.info({ clean }, "stopped");
   }
-  const reload = startFrontends(
-    createReloads(configuration, frontends, node, infrastructure),
-    access,
-    frontends,
-  );
+
+  const { node } = context;
+  const addresses = collectAddresses(resources.frontends, node);
+  logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
+
+  const reload = startReloading(configuration, context, resources.frontends);
   let drained: Promise<void> | undefined;
   return {
     addresses,
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
-    reload: async (loaded) => (drained ? undefined : reload(loaded)),
-    drain: () => (drained ??= drain()),
+    async reload(loaded) {
+      if (drained === undefined) await reload(loaded);
+    },
+    drain() {
+      drained ??= drain(configuration, node, resources);
+      return drained;
+    },
   };
 }
 
-/** Opens the frontends into `frontends`, and joins the other nodes. */
+/** Everything that the service has opened so far. A failed start closes it in the same way as a stop. */
+class OpenResources {
+  readonly frontends: OpenFrontends = new Map();
+  readonly #closers: (() => unknown)[] = [];
+
+  onClose(close: () => unknown): void {
+    this.#closers.push(close);
+  }
+
+  drainFrontends(graceMs: number): Promise<unknown> {
+    const frontends = [...this.frontends.values()];
+    return Promise.allSettled(frontends.map((frontend) => frontend.drain?.(graceMs)));
+  }
+
+  /** Cuts off all calls, and then closes the rest in the reverse order of its opening. */
+  async close(): Promise<void> {
+    await this.drainFrontends(0);
+    for (const close of this.#closers.toReversed()) await close();
+  }
+}
+
+/** Opens the parts that the frontends use. */
+async function openContext(
+  configuration: Configuration,
+  nodeOptions: ServicePorts & { readonly onlyWatches: boolean },
+  infrastructure: Infrastructure,
+  resources: OpenResources,
+): Promise<FrontendContext> {
+  const { logger, timers } = infrastructure;
+
+  const tracing = await openTracing(configuration, timers, logger);
+  resources.onClose(() => tracing?.close());
+
+  const rules = createPolicyRules(configuration);
+  const node = await openNode(configuration, rules, { ...nodeOptions, ...infrastructure });
+  resources.onClose(node.close);
+
+  const { limiter, readiness, gossip } = node;
+  const { secure, stop } = watchCertificates(configuration, gossip?.transport, infrastructure);
+  resources.onClose(stop);
+
+  return {
+    ...infrastructure,
+    node,
+    limiter,
+    readiness,
+    secure,
+    tracing,
+    access: new Access(configuration, limiter, infrastructure),
+    unexpected: createFaultLog(logger, timers),
+    httpRoutes: {},
+    grpcServices: [],
+  };
+}
+
+/** Joins the other nodes, and adds each frontend to `frontends` as it opens, so that a later failure can close it. */
 async function openFrontends(
   frontendList: FrontendList,
   context: FrontendContext,
   configuration: Configuration,
-  frontends: Map<string, OpenFrontend<Configuration>>,
+  frontends: OpenFrontends,
 ): Promise<void> {
   const { node } = context;
   const { reusePort } = configuration;
-  const open = async (list: FrontendList) => {
+
+  async function open(list: FrontendList): Promise<void> {
     for (const [name, frontend] of list) {
       const opened = await frontend.open(context, configuration);
       if (opened !== undefined) frontends.set(name, opened);
     }
-  };
-  // A shared port gets requests at once, ready or not. So it opens when the node has the blocks and overrides.
-  const shared = frontendList.filter(([name]) => reusePort && name !== "admin");
-  const release = node.readiness.hold();
-  await open(frontendList.filter((frontend) => !shared.includes(frontend)));
-  await node.join((frontends.get("http") ?? frontends.get("admin"))!.address!.port);
+  }
+
+  // A port that processes share gets requests at once, ready or not. So it opens last, when the node has the blocks
+  // and overrides of the others.
+  const sharesPort = (name: string) => reusePort && name !== "admin";
+  const releaseReadiness = node.readiness.hold();
+  await open(frontendList.filter(([name]) => !sharesPort(name)));
+
+  // Every list has the admin frontend, and both of these have a port.
+  const { port } = (frontends.get("http") ?? frontends.get("admin"))!.address!;
+  await node.join(port);
+
   if (reusePort) await node.ready();
-  await open(shared);
-  release();
+  await open(frontendList.filter(([name]) => sharesPort(name)));
+  releaseReadiness();
 }
 
 /**
- * Applies files and amendments one after another: first the policies, and then the callers and frontends that use them.
+ * Lets the frontends amend the configuration, and returns the function that reloads the file. Both wait in one queue.
+ * Each changes the policies first, and then the callers and frontends that use them.
  */
-function startFrontends(
-  reloads: Reloads,
-  access: Access,
-  frontends: ReadonlyMap<string, OpenFrontend<Configuration>>,
+function startReloading(
+  configuration: Configuration,
+  { node, access }: FrontendContext,
+  frontends: OpenFrontends,
 ): Service["reload"] {
+  const reloader = new Reloader(node, configuration, [...frontends.keys()]);
   const queue = createQueue();
+
   const apply = (applyPolicies: () => Promise<Configuration | undefined>) =>
     queue(async () => {
       const next = await applyPolicies();
       if (next === undefined) return;
+
       access.update(next);
       for (const frontend of frontends.values()) frontend.reload?.(next);
     });
-  for (const frontend of frontends.values())
-    frontend.start?.((amendment) => apply(() => reloads.amend(amendment)));
-  return (loaded) => apply(() => reloads.reload(loaded));
+
+  for (const frontend of frontends.values()) {
+    frontend.start?.((amendment) => apply(() => reloader.amend(amendment)));
+  }
+  return (loaded) => apply(() => reloader.reload(loaded));
+}
+
+async function drain(
+  configuration: Configuration,
+  { logger, timers, readiness }: ServiceNode,
+  resources: OpenResources,
+): Promise<void> {
+  const { delay: delayMs, timeout: timeoutMs } = configuration.drain;
+  logger.info({ delayMs, timeoutMs }, "draining");
+  readiness.startDraining();
+  if (delayMs) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
+
+  const clean = await within(timeoutMs, timers, resources.drainFrontends(timeoutMs));
+  if (!clean) {
+    logger.warn(
+      { timeoutMs },
+      "calls in flight were cut off, because they did not finish within drain.timeout",
+    );
+  }
+
+  await resources.close();
+  logger.info({ clean }, "stopped");
 }
 
 /** Loads OpenTelemetry only if it is used. */
@@ -203,9 +262,11 @@ async function openTracing({ tracing }: Configuration, timers: Timers, logger: L
   return (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
 }
 
-function addressesOf(listeners: [string, { readonly address?: Address } | undefined][]) {
-  const named = listeners.flatMap(([name, listener]) =>
-    listener?.address ? [[name, listener.address]] : [],
-  );
-  return Object.fromEntries(named) as Service["addresses"];
+function collectAddresses(frontends: OpenFrontends, { gossip }: ServiceNode): Service["addresses"] {
+  const addresses: Record<string, Address> = {};
+  for (const [name, { address }] of frontends) {
+    if (address) addresses[name] = address;
+  }
+  if (gossip) addresses.peers = gossip.address;
+  return addresses as Service["addresses"];
 }

@@ -11,7 +11,7 @@ import { followFile } from "../src/cli/serve/follow-file.ts";
 import { POLL_FILES_MS } from "../src/config/watch-files.ts";
 import type { Configuration } from "../src/configuration.ts";
 import type { Reloaded } from "../src/configuration-reload.ts";
-import { findRejections } from "../src/configuration-reload.ts";
+import { findRejections } from "../src/reload-rejections.ts";
 import { accepted, load, POLICIES } from "./config/support.ts";
 import { adminOf } from "./frontends/admin/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";

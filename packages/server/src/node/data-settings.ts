@@ -34,60 +34,34 @@ export type DataSettings = SectionOf<typeof dataSchema> &
     readonly peers?: unknown;
   };
 
-/** Sets the full paths of the node's files. Without Redis, their default is beside the configuration file. */
+/** The configuration file, and the directory for relative names. */
+type FileLocation = Pick<LoadOptions, "file" | "directory">;
+
+/** Makes `data.directory` a full path. Without Redis, its default is beside the configuration file. */
 export function withDataPaths<Settings extends DataSettings>(
   settings: Settings,
-  { file, directory }: Pick<LoadOptions, "file" | "directory">,
+  location: FileLocation,
 ): Settings {
-  const beside = settings.store === "memory" ? `${stemOf(file)}.data` : undefined;
-  const pathOf = (name: string | undefined) => name && resolve(directory, name.trim());
-  return {
-    ...settings,
-    data: { ...settings.data, directory: pathOf(settings.data.directory ?? beside) },
-  };
+  const hasDirectory = settings.data.directory !== undefined || settings.store === "memory";
+  const directory = hasDirectory ? directoryWithoutRedis(settings, location) : undefined;
+  return { ...settings, data: { ...settings.data, directory } };
 }
 
-function stemOf(file = DEFAULT_FILE): string {
-  return file.replace(/\.ya?ml$/, "");
+/** Returns the full path of the data directory that these settings would have with the store in memory. */
+export function directoryWithoutRedis(
+  { data }: DataSettings,
+  { file = DEFAULT_FILE, directory }: FileLocation,
+): string {
+  const name = data.directory ?? `${file.replace(/\.ya?ml$/, "")}.data`;
+  return resolve(directory, name.trim());
 }
 
 /** Returns the node's folder in the data directory. A container may get another host name, but keeps its port. */
 export function ownFolderOf({ data, ports, reusePort }: DataSettings): string | undefined {
-  return data.directory && join(data.directory, `port-${reusePort ? ports.admin : ports.http}`);
-}
+  if (!data.directory) return undefined;
 
-/** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
-export async function findUnread(
-  settings: DataSettings,
-  { file, directory }: Pick<LoadOptions, "file" | "directory">,
-): Promise<string[]> {
-  const folder = ownFolderOf(settings);
-  if (settings.store !== "memory") return findUnmigrated(settings, { file, directory });
-  if (folder === undefined) return [];
-  const warnings: string[] = [];
-  if (existsSync(join(folder, MIGRATED))) {
-    warnings.push(
-      `${folder} was migrated to Redis, so its counts and changes are out of date; set store to that Redis, or ` +
-        `delete the file "${MIGRATED}" in that folder to continue without Redis`,
-    );
-  }
-  const folders = existsSync(folder) ? [] : await nodeFoldersIn(dirname(folder)).catch(() => []);
-  const others = folders.map((path) => basename(path));
-  if (others.length > 0) {
-    warnings.push(
-      `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
-        `stop it and replace that folder with the old one: ${listFirstNames(others)}`,
-    );
-  }
-  return warnings;
-}
-
-/** Returns the data directory that these settings would have without their `store`. */
-export function directoryWithoutRedis(
-  settings: DataSettings,
-  source: Pick<LoadOptions, "file" | "directory">,
-): string {
-  return withDataPaths({ ...settings, store: "memory" }, source).data.directory!;
+  // Processes that share their HTTP port differ only in the admin port.
+  return join(data.directory, `port-${reusePort ? ports.admin : ports.http}`);
 }
 
 export async function nodeFoldersIn(directory: string): Promise<string[]> {
@@ -95,22 +69,45 @@ export async function nodeFoldersIn(directory: string): Promise<string[]> {
   return names.filter((name) => /^port-\d+$/.test(name)).map((name) => join(directory, name));
 }
 
-async function findUnmigrated(
-  settings: DataSettings,
-  source: Pick<LoadOptions, "file" | "directory">,
-): Promise<string[]> {
-  // Beside Redis, a directory that is set still keeps the changes. The node itself reports unused counts in it.
-  if (settings.data.directory !== undefined) return [];
-  const command = `tidegate migrate${source.file ? ` --config ${source.file}` : ""}`;
-  const warnings: string[] = [];
-  for (const folder of await nodeFoldersIn(directoryWithoutRedis(settings, source)).catch(
-    () => [],
-  )) {
-    if (existsSync(join(folder, MIGRATED)) || !existsSync(join(folder, "tidegate.db"))) continue;
-    warnings.push(
-      `the counts, plans and blocks in ${folder} are ignored, because store is set; ` +
-        `run \`${command}\` to add them to Redis, or delete them`,
-    );
+/** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
+export async function findUnread(settings: DataSettings, location: FileLocation): Promise<string[]> {
+  if (settings.store !== "memory") return findUnmigrated(settings, location);
+
+  const folder = ownFolderOf(settings);
+  if (folder === undefined) return [];
+
+  if (existsSync(join(folder, MIGRATED))) {
+    return [
+      `${folder} was migrated to Redis, so its counts and changes are out of date; set store to that Redis, or ` +
+        `delete the file "${MIGRATED}" in that folder to continue without Redis`,
+    ];
   }
-  return warnings;
+  if (existsSync(folder)) return [];
+
+  const otherFolders = await nodeFoldersIn(dirname(folder)).catch(() => []);
+  if (otherFolders.length === 0) return [];
+
+  const names = listFirstNames(otherFolders.map((path) => basename(path)));
+  return [
+    `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
+      `stop it and replace that folder with the old one: ${names}`,
+  ];
+}
+
+/** Warns about databases in the default directory, which a service leaves behind when it moves to Redis. */
+async function findUnmigrated(settings: DataSettings, location: FileLocation): Promise<string[]> {
+  // A directory that is set still keeps the changes, even with Redis. The node itself reports unused counts in it.
+  if (settings.data.directory !== undefined) return [];
+
+  const folders = await nodeFoldersIn(directoryWithoutRedis(settings, location)).catch(() => []);
+  const unmigrated = folders.filter(
+    (folder) => !existsSync(join(folder, MIGRATED)) && existsSync(join(folder, "tidegate.db")),
+  );
+
+  const command = location.file ? `tidegate migrate --config ${location.file}` : "tidegate migrate";
+  return unmigrated.map(
+    (folder) =>
+      `the counts, plans and blocks in ${folder} are ignored, because store is set; ` +
+      `run \`${command}\` to add them to Redis, or delete them`,
+  );
 }

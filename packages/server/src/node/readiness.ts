@@ -11,7 +11,7 @@ import type { StoreWatch } from "./store/store-watch.ts";
  * peers, and no frontend holds it back. It stays ready until the service drains.
  */
 export class Readiness {
-  draining = false;
+  #isDraining = false;
   #isOpen = false;
   readonly #holds = new Set<symbol>();
   readonly #watchers: ((isReady: boolean) => void)[] = [];
@@ -25,17 +25,25 @@ export class Readiness {
     this.#gossip = gossip;
   }
 
+  get draining(): boolean {
+    return this.#isDraining;
+  }
+
   check(): ReadinessAnswer {
     const { state, reason } = this.#store;
-    // A store may answer pings and still be too slow for checks. Then its circuit is not closed.
-    const isDown = state === "reachable" && this.#circuits.stateOf("") !== "closed";
     const gossip = this.#gossip?.readiness();
-    const isOpen = this.#isOpen && this.#holds.size === 0;
+
+    const hasJoined = gossip === undefined || gossip.joined;
+    const hasStarted = this.#isOpen && this.#holds.size === 0 && state !== "unknown" && hasJoined;
+
+    // A store may answer pings and still be too slow for checks. Then the unnamed circuit of a single server opens.
+    const isTooSlow = state === "reachable" && this.#circuits.stateOf("") !== "closed";
+
     return {
-      ready: isOpen && state !== "unknown" && gossip?.joined !== false && !this.draining,
-      store: isDown ? "unavailable" : state,
+      ready: hasStarted && !this.#isDraining,
+      store: isTooSlow ? "unavailable" : state,
       reason: this.#circuits.reason ?? reason,
-      draining: this.draining,
+      draining: this.#isDraining,
       circuits: this.#circuits.list(),
       gossip,
     };
@@ -65,7 +73,7 @@ export class Readiness {
   }
 
   startDraining(): void {
-    this.draining = true;
+    this.#isDraining = true;
     this.update();
   }
 

@@ -24,9 +24,15 @@ const HELP = {
 export async function* gossipMetrics(counts: GossipCounts, timers: Timers): AsyncGenerator<Metric> {
   const status = counts.status();
   if (status === undefined) return;
+
+  // Adding up the debts visits every key. The iterator yields running totals, so that we can pause in between.
   const pauseIfDue = createSlicer(timers);
   let debts = { keys: 0, units: 0 };
-  for (debts of status.debts()) await pauseIfDue();
+  for (const total of status.debts()) {
+    debts = total;
+    await pauseIfDue();
+  }
+
   const { peers, joined, rounds, lagMs, keys, keysWaiting, forgivenUnits } = status;
   const inState = (state: string) => peers.filter((peer) => peer.state === state).length;
   yield metric("messages_total", by("direction", counts.messages));

@@ -22,11 +22,11 @@ import { checkPemFiles, pemFile } from "../../config/pem-files.ts";
 import type { SettingPath } from "../../config/settings.ts";
 import { host, type ListenSettings, port } from "../../net/listen-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
-import { coordinationsOf } from "../store/store-settings.ts";
+import { coordinationOf } from "../store/store-settings.ts";
 
 const MEMBERS = "[tidegate-1:8083, tidegate-2:8083]";
 
-/** Adds the default port. */
+/** Returns the address as `host:port`, with the default port if it has none. */
 function validateAddress(field: string, value: unknown): string {
   const address = typeof value === "string" ? parsePeerAddress(value.trim()) : undefined;
   if (address !== undefined) return formatPeerAddress(address);
@@ -42,13 +42,13 @@ const secretLine = text(
   "a string of at least 16 characters, or several separated by commas",
   new RegExp(`^${SECRET}(,${SECRET})*$`),
 );
-/** A variable needs the commas. They separate in the file too, so that a value means the same in both. */
+/** A variable can hold several secrets only with commas. They separate in the file too, so that both read the same. */
 const secrets = convert(
   oneOrMany(secret(secretLine, "remove it, and put the secret in TIDEGATE_PEERS_SECRET")),
   (lines): readonly string[] => lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
 );
 
-const tls = {
+const tlsEntries = {
   cert: pemFile(
     "the PEM file of this node's certificate, for mutual TLS between nodes, instead of a secret or in addition. " +
       "The three files are [reloaded when they change](gossip.md#adding-a-node)",
@@ -61,7 +61,7 @@ const tls = {
   }),
 };
 
-const peers = {
+const peersEntries = {
   host: optional(host, {
     description: "the address to listen on for peers",
     otherwise: "`host`",
@@ -93,11 +93,10 @@ const peers = {
       "rejected. To [change it](gossip.md#changing-the-secret), give several, as a list or separated by commas. " +
       "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
   }),
-  tls: optional(section(tls, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
+  tls: optional(section(tlsEntries, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
 };
 
-/** The entries of the section `gossip`. */
-const gossip = {
+const gossipEntries = {
   interval: optional(interval, {
     default: "100ms",
     description:
@@ -119,11 +118,11 @@ const gossip = {
 };
 
 const schema = {
-  peers: optional(section(peers, `{ members: ${MEMBERS} }`), {
+  peers: optional(section(peersEntries, `{ members: ${MEMBERS} }`), {
     description:
       "how nodes [with gossip](#gossip) find, reach and trust each other; required with it, rejected without",
   }),
-  gossip: optional(section(gossip, "{ interval: 100ms, fanout: 2 }"), {
+  gossip: optional(section(gossipEntries, "{ interval: 100ms, fanout: 2 }"), {
     default: {},
     description: "how often nodes [with gossip](#gossip) exchange their counts",
   }),
@@ -132,45 +131,40 @@ const schema = {
 /** After the load, `peers` is set if, and only if, a policy has coordination "gossip". */
 export type PeersSettings = SectionOf<typeof schema> & Pick<ListenSettings, "host">;
 
-/** Returns the setting that chooses gossip for the first policy; undefined if none has it. */
-function findGossip(settings: LimiterSettings, loading: Loading): SettingPath | undefined {
-  const index = coordinationsOf(settings, loading).indexOf("gossip");
-  if (index === -1) return undefined;
-  const [name, policy] = Object.entries(settings.policies)[index] ?? [];
-  return policy?.coordination ? ["policies", name!, "coordination"] : "coordination";
-}
-
 export const peersFeature = {
   schema,
+
   complete(settings, loading) {
-    const { peers, gossip } = settings;
-    if (findGossip(settings, loading) === undefined) {
-      for (const name of ["peers", "gossip"])
-        loading.ignoreVariables(name, "no policy uses gossip");
+    if (findGossipSetting(settings, loading) === undefined) {
+      loading.ignoreVariables("peers", "no policy uses gossip");
+      loading.ignoreVariables("gossip", "no policy uses gossip");
       return { peers: undefined, gossip: undefined };
     }
+
+    const { peers, gossip } = settings;
     if (peers === undefined) return {};
-    const pod = loading.sources.environment.POD_IP?.trim() ?? "";
-    const isEverywhere = /^[0.:]+$/.test(peers.host ?? settings.host);
-    const advertise = peers.advertise?.trim() ?? (isEverywhere && parsePeerAddress(pod) && pod);
-    const tls = checkPemFiles("peers.tls", peers.tls, loading);
-    const isSet = loading.isSet("gossip.regionInterval");
-    const regionInterval = Math.max(gossip.regionInterval, isSet ? 0 : gossip.interval);
-    return {
-      peers: { ...peers, tls, ...(advertise && { advertise }) },
-      gossip: { ...gossip, regionInterval },
-    };
+
+    const completed = { ...peers, tls: checkPemFiles("peers.tls", peers.tls, loading) };
+    const advertise = peers.advertise?.trim() ?? findPodAddress(peers.host ?? settings.host, loading);
+    if (advertise) completed.advertise = advertise;
+
+    // The default grows with the interval. A value that is set stays, and check() rejects it if it is too short.
+    const regionInterval = loading.isSet("gossip.regionInterval")
+      ? gossip.regionInterval
+      : Math.max(gossip.regionInterval, gossip.interval);
+    return { peers: completed, gossip: { ...gossip, regionInterval } };
   },
+
   check(settings, loading) {
-    const chosen = findGossip(settings, loading);
-    const [first] = [...loading.setIn("peers"), ...loading.setIn("gossip")];
-    if (chosen !== undefined) {
-      checkMembers(settings, chosen, loading);
-      checkTrust(chosen, loading);
-    } else if (first && !loading.isWrong("policies", "coordination")) {
-      const remedy = "set coordination: gossip, for all policies or for one";
-      loading.report(first, { expected: "left out if no policy uses gossip", remedy });
+    const gossipSetting = findGossipSetting(settings, loading);
+    if (gossipSetting === undefined) {
+      rejectUnusedSections(loading);
+    } else {
+      requireMembers(gossipSetting, loading);
+      warnIfOnlyLoopback(settings, loading);
+      requireTrust(gossipSetting, loading);
     }
+
     const { interval, regionInterval } = settings.gossip;
     if (regionInterval < interval) {
       const expected = `at least gossip.interval, which is ${interval}ms`;
@@ -179,20 +173,54 @@ export const peersFeature = {
   },
 } satisfies Feature<PeersSettings & LimiterSettings>;
 
-function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loading): void {
-  const byList = loading.isSet("peers.members");
-  const byName = loading.isSet("peers.dns");
-  if (byList && byName)
+/** Returns the first setting that makes a policy use gossip. Problems of missing settings point to its position. */
+function findGossipSetting(settings: LimiterSettings, loading: Loading): SettingPath | undefined {
+  for (const [name, policy] of Object.entries(settings.policies)) {
+    if (coordinationOf(settings, policy) !== "gossip") continue;
+    return policy.coordination ? ["policies", name, "coordination"] : "coordination";
+  }
+
+  // The policies of xDS arrive later, and have the default coordination.
+  return loading.isSet("envoy.xds") && settings.coordination === "gossip" ? "coordination" : undefined;
+}
+
+/** In Kubernetes, peers reach a node that listens on all addresses at the IP address of its pod. */
+function findPodAddress(listenHost: string, loading: Loading): string | undefined {
+  const podIp = loading.sources.environment.POD_IP?.trim() ?? "";
+  const listensEverywhere = /^[0.:]+$/.test(listenHost);
+  return listensEverywhere && parsePeerAddress(podIp) ? podIp : undefined;
+}
+
+function rejectUnusedSections(loading: Loading): void {
+  const [first] = [...loading.setIn("peers"), ...loading.setIn("gossip")];
+  if (first === undefined || loading.isWrong("policies", "coordination")) return;
+
+  const remedy = "set coordination: gossip, for all policies or for one";
+  loading.report(first, { expected: "left out if no policy uses gossip", remedy });
+}
+
+function requireMembers(gossipSetting: SettingPath, loading: Loading): void {
+  const hasList = loading.isSet("peers.members");
+  const hasDns = loading.isSet("peers.dns");
+
+  if (hasList && hasDns) {
     loading.report("peers", { wrong: "must have either members or dns", got: "both" }, "peers.dns");
-  if (!byList && !byName) {
+  } else if (!hasList && !hasDns) {
     const wrong =
       `must list the nodes that gossip: write peers.members: ${MEMBERS} ` +
       "or peers.dns: name:8083 (or TIDEGATE_PEERS_MEMBERS or TIDEGATE_PEERS_DNS)";
-    loading.report("peers", { wrong }, chosen);
+    loading.report("peers", { wrong }, gossipSetting);
   }
-  const { host = settings.host, dns, members = dns ? [dns] : [], advertise } = settings.peers ?? {};
-  const other = members.find((member) => !isLoopback(parsePeerAddress(member)!.host));
-  if (!isLoopback(host) || advertise !== undefined || other === undefined) return;
+}
+
+function warnIfOnlyLoopback(settings: PeersSettings, loading: Loading): void {
+  const { host = settings.host, dns, members, advertise } = settings.peers ?? {};
+  if (!isLoopback(host) || advertise !== undefined) return;
+
+  const addresses = members ?? (dns ? [dns] : []);
+  const other = addresses.find((member) => !isLoopback(parsePeerAddress(member)!.host));
+  if (other === undefined) return;
+
   loading.warnings.push(
     `peers.host is ${host}, so ${other} on another machine cannot reach this node; ` +
       "set host or peers.host (TIDEGATE_HOST, TIDEGATE_PEERS_HOST) to 0.0.0.0, or to this machine's address",
@@ -200,15 +228,17 @@ function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loa
 }
 
 /** Requires a secret or TLS: without either, strangers could change the counts of the node. */
-function checkTrust(chosen: SettingPath, loading: Loading): void {
+function requireTrust(gossipSetting: SettingPath, loading: Loading): void {
   const files = ["peers.tls.cert", "peers.tls.key", "peers.tls.ca"];
   const first = files.find((name) => loading.isSet(name));
-  if (first !== undefined) loading.requireWith(first, ...files);
-  else if (!loading.isSet("peers.secret")) {
+
+  if (first !== undefined) {
+    loading.requireWith(first, ...files);
+  } else if (!loading.isSet("peers.secret")) {
     const wrong = "is missing: without it, any program could change the counts of this node";
     const remedy =
       "set TIDEGATE_PEERS_SECRET on all nodes to the same string of 16 characters or more, such as the output of " +
       "`openssl rand -hex 24`, or set peers.tls";
-    loading.report("peers.secret", { wrong, remedy }, chosen);
+    loading.report("peers.secret", { wrong, remedy }, gossipSetting);
   }
 }

@@ -1,129 +1,160 @@
-// Checks regularly whether the store answers, for readiness and the log. Requests never wait for these pings.
+// Pings the store regularly, so that readiness and the log can show whether it answers. No request waits for a ping.
 
 import { reasonOf } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";
 
-/** Interval between pings. */
 export const PING_EVERY_MS = 1_000;
-/** The interval while Redis answers the polls of the log. Those only read, so they miss a Redis that is full. */
-const POLLED_PING_MS = 10_000;
-/** Time after which a ping without an answer marks the store as unavailable. */
+/** A ping without an answer marks the store as unavailable after this time. */
 export const PING_TIMEOUT_MS = 1_000;
-/** Time after which a ping without an answer is abandoned and the next one is sent. */
+/** After this time, we stop waiting for that answer and send the next ping. */
 const PING_ABANDONED_MS = 5_000;
-/** Tells reasons apart, such as WRONGPASS, OOM or TLS. Timeouts and errors of the network are one reason. */
+/** The interval while Redis answers a poller. Polls only read, so they would miss a Redis that is full. */
+const POLLED_PING_EVERY_MS = 10_000;
+
+/** Matches codes such as WRONGPASS, OOM or TLS, but not those of the network, such as ECONNRESET. */
 const REPLY_CODE = /\b(?!E[A-Z]{3})[A-Z]{3,}\b/;
 
 /** "unknown" until the first ping succeeds, fails or times out. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
 
-export type StoreWatch = Readonly<ReturnType<typeof watchStore>>;
-
-export interface StoreWatchOptions {
-  /** Resolves if the store can decide; rejects otherwise. */
+interface PingOptions {
+  /** Resolves if the store can decide requests; rejects otherwise. */
   readonly ping: () => Promise<void>;
-  readonly timers: Timers;
-  /** Called on each change of state, and once for each further reason of an outage, with the error of the ping. */
+  /** Called for each change of state, and once for each further reply code of an outage, with the ping's error. */
   readonly changed: (state: StoreState, cause: unknown) => void;
 }
 
-/** Starts the pings; the first one is sent immediately. */
-export function watchStore({ ping, timers, changed }: StoreWatchOptions) {
-  const watch = {
-    state: "unknown" as StoreState,
-    /** Time of the last change of state. */
-    since: timers.timestamp(),
-    /** Why the last ping failed; undefined if it did not. */
-    reason: undefined as string | undefined,
-    check,
-    relyOn(other: typeof poller) {
-      poller = other;
-    },
-    stop,
-  };
-  let stopped = false;
-  let lastPing = 0;
-  let pingedAtMs = 0;
-  let poller: { readonly answeredAtMs: number } | undefined;
-  /** The codes that were reported since the last change of state. */
-  const reported = new Set<string | undefined>();
-  let pending: Promise<boolean> | undefined;
+/** Another part of the node that calls the store regularly. */
+interface Poller {
+  readonly answeredAtMs: number;
+}
 
-  function become(next: StoreState, cause: unknown): void {
-    if (stopped) return;
-    watch.reason = next === "reachable" ? undefined : reasonOf(cause);
-    if (next !== watch.state) {
-      watch.state = next;
-      watch.since = timers.timestamp();
-      reported.clear();
-    }
-    const code = REPLY_CODE.exec(watch.reason ?? "")?.[0];
-    if (reported.has(code)) return;
-    reported.add(code);
-    changed(next, cause);
+export class StoreWatch {
+  readonly #timers: Timers;
+  /** Undefined before start() and after stop(). */
+  #running: { readonly changed: PingOptions["changed"]; readonly stopTimer: () => void } | undefined;
+  /** Undefined before start(). It stays after stop(), so that a caller can still check the store. */
+  #ping: PingOptions["ping"] | undefined;
+  #poller: Poller | undefined;
+
+  #state: StoreState = "unknown";
+  #since = "";
+  #reason: string | undefined;
+  /** The reply codes that were reported since the last change of state. Undefined stands for all without a code. */
+  readonly #reportedCodes = new Set<string | undefined>();
+
+  #lastPing = { id: 0, sentMs: 0 };
+  /** The result of the last ping, while the store has not answered it. */
+  #inFlight: Promise<boolean> | undefined;
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
   }
 
-  async function send(id: number): Promise<boolean> {
+  get state(): StoreState {
+    return this.#state;
+  }
+
+  /** The time of the last change of state. */
+  get since(): string {
+    return this.#since;
+  }
+
+  /** Why the last ping failed; undefined if it succeeded. */
+  get reason(): string | undefined {
+    return this.#reason;
+  }
+
+  /** Sends the first ping at once. This is apart from the constructor, because the pinged limiter reports to us. */
+  start({ ping, changed }: PingOptions): void {
+    this.#ping = ping;
+    this.#since = this.#timers.timestamp();
+    const stopTimer = this.#timers.every(PING_EVERY_MS, () => this.#checkIfDue());
+    this.#running = { changed, stopTimer };
+    this.check();
+  }
+
+  stop(): void {
+    this.#running?.stopTimer();
+    this.#running = undefined;
+  }
+
+  /** Sends fewer pings for as long as the store answers the poller. */
+  relyOn(poller: Poller): void {
+    this.#poller = poller;
+  }
+
+  /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time; false before start(). */
+  check(): Promise<boolean> {
+    if (this.#ping === undefined) return Promise.resolve(false);
+
+    const nowMs = this.#timers.now();
+    const isAbandoned = nowMs - this.#lastPing.sentMs >= PING_ABANDONED_MS;
+    if (this.#inFlight !== undefined && !isAbandoned) return this.#inFlight;
+
+    this.#lastPing = { id: this.#lastPing.id + 1, sentMs: nowMs };
+    this.#inFlight = this.#withTimeout(this.#send(this.#ping, this.#lastPing.id));
+    return this.#inFlight;
+  }
+
+  #checkIfDue(): void {
+    const nowMs = this.#timers.now();
+    const answersPolls = this.#poller !== undefined && nowMs - this.#poller.answeredAtMs < PING_EVERY_MS;
+    const isPingRecent = nowMs - this.#lastPing.sentMs < POLLED_PING_EVERY_MS;
+    const maySkip = answersPolls && isPingRecent && this.#state === "reachable";
+    if (!maySkip) this.check();
+  }
+
+  async #send(ping: PingOptions["ping"], id: number): Promise<boolean> {
+    let state: StoreState = "reachable";
     let cause: unknown;
-    let reachable = true;
     try {
       await ping();
     } catch (error) {
+      state = "unavailable";
       cause = error;
-      reachable = false;
     }
+
     // The result of an abandoned ping is out of date.
-    if (id === lastPing) {
-      pending = undefined;
-      become(reachable ? "reachable" : "unavailable", cause);
+    if (id === this.#lastPing.id) {
+      this.#inFlight = undefined;
+      this.#record(state, cause);
     }
-    return reachable;
+    return state === "reachable";
   }
 
-  /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
-  function check(): Promise<boolean> {
-    const sentMs = timers.now();
-    if (pending !== undefined && sentMs - pingedAtMs < PING_ABANDONED_MS) return pending;
-    lastPing += 1;
-    pingedAtMs = sentMs;
-    pending = withTimeout(send(lastPing), timers, () => {
-      become("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
-    });
-    return pending;
-  }
-
-  function stop(): void {
-    stopped = true;
-    cancel();
-  }
-
-  const cancel = timers.every(PING_EVERY_MS, () => {
-    const nowMs = timers.now();
-    const isAnswering = poller && nowMs - poller.answeredAtMs < PING_EVERY_MS;
-    if (!isAnswering || watch.state !== "reachable" || nowMs - pingedAtMs >= POLLED_PING_MS)
-      check();
-  });
-  check();
-  return watch;
-}
-
-/** Resolves to the answer of a ping; after the timeout, calls `missed` and resolves to false. */
-function withTimeout(
-  answer: Promise<boolean>,
-  timers: Timers,
-  missed: () => void,
-): Promise<boolean> {
-  return new Promise((resolve) => {
-    let cancel = timers.after(PING_TIMEOUT_MS, () => {
-      // After a pause of the process, the timeout fires before the answer in the socket is read. So read it first.
-      cancel = timers.after(1, () => {
-        missed();
+  #withTimeout(answer: Promise<boolean>): Promise<boolean> {
+    return new Promise((resolve) => {
+      const giveUp = () => {
+        this.#record("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
         resolve(false);
+      };
+
+      // After a pause of the process, the timeout fires before the answer in the socket is read. So wait once more.
+      let cancelTimer = this.#timers.after(PING_TIMEOUT_MS, () => {
+        cancelTimer = this.#timers.after(1, giveUp);
+      });
+
+      answer.then((isReachable) => {
+        cancelTimer();
+        resolve(isReachable);
       });
     });
-    answer.then((reachable) => {
-      cancel();
-      resolve(reachable);
-    });
-  });
+  }
+
+  #record(state: StoreState, cause: unknown): void {
+    if (this.#running === undefined) return;
+
+    this.#reason = state === "reachable" ? undefined : reasonOf(cause);
+    if (state !== this.#state) {
+      this.#state = state;
+      this.#since = this.#timers.timestamp();
+      this.#reportedCodes.clear();
+    }
+
+    const code = REPLY_CODE.exec(this.#reason ?? "")?.[0];
+    if (this.#reportedCodes.has(code)) return;
+    this.#reportedCodes.add(code);
+    this.#running.changed(state, cause);
+  }
 }

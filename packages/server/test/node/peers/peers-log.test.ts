@@ -6,7 +6,7 @@ import { createLogLines, createManualTimers } from "../../service-support.ts";
 for (const usesDns of [true, false]) {
   test(`an unlisted node causes warnings ${usesDns ? "after a minute with DNS" : "at once with a list"}`, () => {
     const [logger, timers] = [createLogLines(), createManualTimers()];
-    const log = createPeersLog(logger, timers, () => undefined, usesDns);
+    const log = createPeersLog(logger, timers, { usesDns });
     const lines = [0, 50_000, 10_000].map((ms) => {
       timers.advance(ms);
       log.rejected("unlisted", "10.0.0.1:8083");
@@ -19,7 +19,7 @@ for (const usesDns of [true, false]) {
 
 test("with DNS, only a peer that has answered before is unreachable, or leaves", () => {
   const logger = createLogLines();
-  const log = createPeersLog(logger, createManualTimers(), () => undefined, true);
+  const log = createPeersLog(logger, createManualTimers(), { usesDns: true });
   for (const instance of ["", "seen"]) {
     for (const state of ["unreachable", "left"] as const) {
       const peer = { address: "a:1", region: "", state, instance, sinceMs: 0, lagMs: 0 };

@@ -160,15 +160,10 @@ test("mutual TLS needs no secret and rejects other certificates", async (context
 test("changes of peers and DNS are logged; rejected messages at most every ten seconds", () => {
   const logger = createLogLines();
   const timers = createManualTimers();
-  const log = createPeersLog(
-    logger,
-    timers,
-    (address) => (address === "a:1" ? "rejected" : undefined),
-    false,
-  );
+  const log = createPeersLog(logger, timers, { usesDns: false });
   const change = (address: string, region: string, state: PeerChange["peer"]["state"]) => {
     const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
-    log.changed({ peer, reachable: 2, nodes: 3 });
+    log.changed({ peer, reachable: 2, nodes: 3 }, address === "a:1" ? "rejected" : undefined);
   };
   change("a:1", "", "reachable");
   change("a:1", "", "unreachable");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { watchStore } from "../../../src/node/store/store-watch.ts";
+import { StoreWatch } from "../../../src/node/store/store-watch.ts";
 import { createManualTimers } from "../../service-support.ts";
 
 /** Creates a watch whose pings the test settles. */
@@ -8,8 +8,8 @@ function createWatch() {
   const timers = createManualTimers();
   const pings: { readonly resolve: () => void; readonly reject: (error: unknown) => void }[] = [];
   const changes: (readonly [string, unknown])[] = [];
-  const watch = watchStore({
-    timers,
+  const watch = new StoreWatch(timers);
+  watch.start({
     ping: () => new Promise((resolve, reject) => pings.push({ resolve, reject })),
     changed: (state, cause) => changes.push([state, cause]),
   });
@@ -96,8 +96,8 @@ test("a ping is abandoned after five seconds, and its answer ignored", async () 
 
 test("a ping that throws counts as a failure", async () => {
   const timers = createManualTimers();
-  const watch = watchStore({
-    timers,
+  const watch = new StoreWatch(timers);
+  watch.start({
     ping: () => {
       throw new Error("at once");
     },

@@ -1,0 +1,85 @@
+// Opens the data that a node keeps on its disk: its database, and the saved counts in it.
+
+import { existsSync } from "node:fs";
+import { mkdir } from "node:fs/promises";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { within } from "tidegate-control/base";
+import { SavedCounts } from "./counts/saved-counts.ts";
+import { type DataSettings, MIGRATED, ownFolderOf } from "./data-settings.ts";
+import { Database } from "./database/database.ts";
+import type { NodeSettings } from "./node-settings.ts";
+import type { NodeDependencies } from "./open-limiter.ts";
+
+export interface NodeData {
+  /** Undefined without a data directory. */
+  readonly database: Database | undefined;
+  /** Undefined if the node saves no counts. */
+  readonly counts: SavedCounts | undefined;
+  /** Saves the last counts, and closes the database. */
+  close(): Promise<void>;
+}
+
+/** A disk that hangs must not keep the service from stopping. */
+const CLOSE_TIMEOUT_MS = 4_000;
+
+/** @throws TidegateError INVALID_OPTION if the database cannot be read. */
+export async function openData(
+  settings: NodeSettings & DataSettings,
+  dependencies: NodeDependencies,
+): Promise<NodeData> {
+  const { timers, logger, clock } = dependencies;
+  const folder = ownFolderOf(settings);
+  if (folder === undefined) return { database: undefined, counts: undefined, async close() {} };
+
+  const isStoreInjected = dependencies.store !== undefined;
+  const usesRedis = settings.store !== "memory";
+  const usesGossip = settings.peers !== undefined;
+  const isStandalone = !isStoreInjected && !usesRedis && !usesGossip;
+  const hasCountsInMemory = isStandalone || usesGossip;
+
+  // If the folder cannot be created, the writers of counts, changes and history report that.
+  await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
+  const database = new Database(logger);
+  const serviceName = `${hostname()} ${settings.host} ${settings.peers?.port ?? ""}`;
+  await database.lockStart(folder);
+  await database.open(folder, serviceName, { isStandalone });
+
+  let counts: SavedCounts | undefined;
+  if (hasCountsInMemory && !settings.data.counts) {
+    await database.eraseCounts();
+  } else if (hasCountsInMemory && !isStoreInjected) {
+    counts = new SavedCounts({ database, maxBytes: settings.maxMemory, clock, timers, logger });
+    await counts.load();
+  }
+
+  if (usesRedis && !usesGossip && (await hasUnmigratedCounts(database, folder))) {
+    logger.warn(
+      {},
+      `the counts in ${folder} are ignored, because store is set; run \`tidegate migrate\` to add them to Redis`,
+    );
+  }
+
+  async function saveAndClose(): Promise<void> {
+    await counts?.close();
+    await database.close();
+  }
+
+  return {
+    database,
+    counts,
+    async close() {
+      const isInTime = await within(CLOSE_TIMEOUT_MS, timers, saveAndClose());
+      if (!isInTime) {
+        logger.warn({ reason: "the disk is too slow" }, "the latest counts may not have been saved");
+      }
+    },
+  };
+}
+
+async function hasUnmigratedCounts(database: Database, folder: string): Promise<boolean> {
+  if (existsSync(join(folder, MIGRATED))) return false;
+
+  const timesOfLastSave = await database.readMeta("times").catch(() => undefined);
+  return Boolean(timesOfLastSave);
+}
