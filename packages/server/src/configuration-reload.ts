@@ -59,7 +59,10 @@ export class Reloader {
     const { configuration: next, warnings, mayBeCut } = loaded;
     if (this.#wasLastReloadApplied && next === this.#file) return undefined;
 
-    const rejections = await inSlices(findRejections(this.#file, next, mayBeCut), this.#node.timers);
+    const rejections = await inSlices(
+      findRejections(this.#file, next, mayBeCut),
+      this.#node.timers,
+    );
     if (rejections.length > 0) {
       this.#reject(rejections);
       return undefined;

@@ -90,7 +90,11 @@ const portsDiffer: Feature<Configuration> = {
         settingByPort.set(port, name);
       } else {
         const blamed = loading.isSet(name) ? name : other;
-        loading.report(name, { wrong: `must differ from ${other}`, got: `${port} for both` }, blamed);
+        loading.report(
+          name,
+          { wrong: `must differ from ${other}`, got: `${port} for both` },
+          blamed,
+        );
       }
     }
   },
@@ -165,7 +169,7 @@ function parseFile(name: string, bytes: Buffer): YamlFile {
   });
 }
 
-/** Returns the settings that `tidegate ratelimit` has translated, or else the examples. Applications bring their own. */
+/** Returns the settings of `tidegate ratelimit`, or else the examples. Applications bring their own policies. */
 function dataWithoutFile({ translated, environment }: LoadOptions): object {
   const showsApplications = environment.TIDEGATE_APPLICATIONS?.trim() === "true";
   return translated ?? { policies: showsApplications ? {} : EXAMPLE_POLICIES };

@@ -91,7 +91,12 @@ export async function startWithFrontends(
 
   let context: FrontendContext;
   try {
-    context = await openContext(configuration, { ...ports, onlyWatches }, infrastructure, resources);
+    context = await openContext(
+      configuration,
+      { ...ports, onlyWatches },
+      infrastructure,
+      resources,
+    );
     context.node.servesExamples = servesExamples;
     await openFrontends(frontendList, context, configuration, resources.frontends);
   } catch (error) {

@@ -70,7 +70,10 @@ export async function nodeFoldersIn(directory: string): Promise<string[]> {
 }
 
 /** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
-export async function findUnread(settings: DataSettings, location: FileLocation): Promise<string[]> {
+export async function findUnread(
+  settings: DataSettings,
+  location: FileLocation,
+): Promise<string[]> {
   if (settings.store !== "memory") return findUnmigrated(settings, location);
 
   const folder = ownFolderOf(settings);

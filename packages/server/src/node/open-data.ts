@@ -71,7 +71,10 @@ export async function openData(
     async close() {
       const isInTime = await within(CLOSE_TIMEOUT_MS, timers, saveAndClose());
       if (!isInTime) {
-        logger.warn({ reason: "the disk is too slow" }, "the latest counts may not have been saved");
+        logger.warn(
+          { reason: "the disk is too slow" },
+          "the latest counts may not have been saved",
+        );
       }
     },
   };

@@ -98,7 +98,16 @@ export async function openNode(
 
   const close = () => watched.close().finally(data.close);
   try {
-    const opened = { ...watched, configuration, database, counts, timers, logger, onlyWatches, close };
+    const opened = {
+      ...watched,
+      configuration,
+      database,
+      counts,
+      timers,
+      logger,
+      onlyWatches,
+      close,
+    };
     const control = await openControl({ ...dependencies, ...opened }, rules);
     const parts = { ...opened, control };
     if (counts !== undefined) startSavingCounts(counts, parts);

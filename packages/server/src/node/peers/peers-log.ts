@@ -46,7 +46,10 @@ export function createPeersLog(logger: Logger, timers: Timers, { usesDns }: { us
 
   function createRejectionLog(reason: string) {
     return seldom<string | undefined>(timers, (peer, leftOut) => {
-      logger.warn({ reason, from: LIKELY_SENDERS[reason], peer, leftOut }, "rejected a gossip message");
+      logger.warn(
+        { reason, from: LIKELY_SENDERS[reason], peer, leftOut },
+        "rejected a gossip message",
+      );
     });
   }
 

@@ -93,7 +93,9 @@ const peersEntries = {
       "rejected. To [change it](gossip.md#changing-the-secret), give several, as a list or separated by commas. " +
       "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
   }),
-  tls: optional(section(tlsEntries, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
+  tls: optional(section(tlsEntries, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), {
+    default: {},
+  }),
 };
 
 const gossipEntries = {
@@ -145,7 +147,8 @@ export const peersFeature = {
     if (peers === undefined) return {};
 
     const completed = { ...peers, tls: checkPemFiles("peers.tls", peers.tls, loading) };
-    const advertise = peers.advertise?.trim() ?? findPodAddress(peers.host ?? settings.host, loading);
+    const advertise =
+      peers.advertise?.trim() ?? findPodAddress(peers.host ?? settings.host, loading);
     if (advertise) completed.advertise = advertise;
 
     // The default grows with the interval. A value that is set stays, and check() rejects it if it is too short.
@@ -181,7 +184,9 @@ function findGossipSetting(settings: LimiterSettings, loading: Loading): Setting
   }
 
   // The policies of xDS arrive later, and have the default coordination.
-  return loading.isSet("envoy.xds") && settings.coordination === "gossip" ? "coordination" : undefined;
+  return loading.isSet("envoy.xds") && settings.coordination === "gossip"
+    ? "coordination"
+    : undefined;
 }
 
 /** In Kubernetes, peers reach a node that listens on all addresses at the IP address of its pod. */

@@ -32,7 +32,9 @@ interface Poller {
 export class StoreWatch {
   readonly #timers: Timers;
   /** Undefined before start() and after stop(). */
-  #running: { readonly changed: PingOptions["changed"]; readonly stopTimer: () => void } | undefined;
+  #running:
+    | { readonly changed: PingOptions["changed"]; readonly stopTimer: () => void }
+    | undefined;
   /** Undefined before start(). It stays after stop(), so that a caller can still check the store. */
   #ping: PingOptions["ping"] | undefined;
   #poller: Poller | undefined;
@@ -99,7 +101,8 @@ export class StoreWatch {
 
   #checkIfDue(): void {
     const nowMs = this.#timers.now();
-    const answersPolls = this.#poller !== undefined && nowMs - this.#poller.answeredAtMs < PING_EVERY_MS;
+    const answersPolls =
+      this.#poller !== undefined && nowMs - this.#poller.answeredAtMs < PING_EVERY_MS;
     const isPingRecent = nowMs - this.#lastPing.sentMs < POLLED_PING_EVERY_MS;
     const maySkip = answersPolls && isPingRecent && this.#state === "reachable";
     if (!maySkip) this.check();
