@@ -33,7 +33,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["platform/"], may: [], packages: ["node:", "@noble/hashes"] },
   { files: ["errors.ts"], may: ["platform/"], packages: [] },
   { files: ["options/"], may: ["errors.ts"], packages: [] },
-  { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
+  { files: ["algorithms/"], may: ["errors.ts", "platform/", "options/"], packages: [] },
   { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
   { files: ["decisions/"], may: ["options/", "algorithms/", "policy/"], packages: [] },
   { files: ["limiter.ts"], may: CORE, packages: [] },

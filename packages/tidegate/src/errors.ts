@@ -1,6 +1,7 @@
 // TidegateError, the only error type of Tidegate. It means misuse or a fault; a denial is a value, not an error.
 
 import { messageOf } from "./platform/message-of.ts";
+import { asRecord, hasField } from "./platform/untyped.ts";
 
 /**
  * All causes of errors.
@@ -97,7 +98,7 @@ export class TidegateError extends Error {
   static override [Symbol.hasInstance](this: object, value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: a subclass inherits this method, and needs the usual test.
     if (this !== TidegateError) return Function.prototype[Symbol.hasInstance].call(this, value);
-    return BRAND in Object(value);
+    return hasField(value, BRAND);
   }
 }
 
@@ -175,7 +176,7 @@ export function isUnavailable(error: unknown): error is TidegateError {
  * may be healthy: a process that was busy sees its timeout before it sees that the server has accepted it.
  */
 export function isConnectTimeout(error: unknown): boolean {
-  const { errors, syscall, code } = Object(error);
+  const { errors, syscall, code } = asRecord(error);
   if (Array.isArray(errors)) return errors.some(isConnectTimeout);
   return syscall === "connect" && code === "ETIMEDOUT";
 }

@@ -5,6 +5,7 @@ import { optionError, validateOptions } from "./options/options.ts";
 import { rejectPlaceholder } from "./options/placeholder.ts";
 import { type FieldName, invalid } from "./options/problem.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
+import { asRecord } from "./platform/untyped.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { SharedStoreOptions } from "./ports/shared-store.ts";
 import { PostgresDatabase } from "./stores/sql/postgres-database.ts";
@@ -105,7 +106,7 @@ function rejectClients(options: PostgresStoreOptions): void {
 }
 
 function rejectClient(name: string, value: unknown): void {
-  const isClient = typeof Object(value).query === "function";
+  const isClient = typeof asRecord(value).query === "function";
   if (!isClient) return;
 
   throw invalid({

@@ -5,6 +5,7 @@ import { optionError, positiveInteger, validateOptions } from "./options/options
 import { invalid } from "./options/problem.ts";
 import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "./options/redis-url.ts";
 import { IS_WORKER } from "./platform/node-module.ts";
+import { asRecord } from "./platform/untyped.ts";
 import { type Store, wrapStore } from "./ports/handles.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
@@ -167,7 +168,7 @@ function readOptions(options: RedisStoreOptions): ValidOptions {
   }
 
   validateKeyPrefix("prefix", ownPrefix);
-  const clientPrefix = isUpstash(client) ? "" : keyPrefixOf(Object(client));
+  const clientPrefix = isUpstash(client) ? "" : keyPrefixOf(asRecord(client));
   if (hashTag !== undefined && typeof hashTag !== "function") {
     const expected = "a function that takes a policy and a key, and returns a string";
     throw optionError("hashTag", expected, hashTag);

@@ -6,6 +6,7 @@
 
 import type { Limiter } from "../limiter.ts";
 import { sharedSymbol } from "../platform/shared-by-copies.ts";
+import { asRecord } from "../platform/untyped.ts";
 import type { compilePolicy } from "../policy/compile-policy.ts";
 import type { StoreLink } from "../ports/shared-store.ts";
 import type { CircuitChange, InternalTelemetry } from "../ports/telemetry.ts";
@@ -44,7 +45,7 @@ interface StoreListener {
 
 /** Returns undefined for anything but a limiter from createLimiter() of a compatible version. */
 export function dashboardHandleOf(limiter: Limiter): DashboardHandle | undefined {
-  return Object(limiter)[DASHBOARD_HANDLE];
+  return asRecord(limiter)[DASHBOARD_HANDLE] as DashboardHandle | undefined;
 }
 
 /** Stores get their hooks when the limiter is created, before it can join. This lets the agent listen later. */

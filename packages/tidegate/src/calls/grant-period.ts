@@ -13,6 +13,7 @@ import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmet
 import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../algorithms/state/state.ts";
 import { joinWords, optionError } from "../options/options.ts";
+import { HOUR_US } from "../platform/time-units.ts";
 import type { GrantOptions } from "../policy/grants/grant-table.ts";
 import {
   findGrantedWindow,
@@ -21,8 +22,6 @@ import {
   windowsOf,
 } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
-
-const HOUR_US = 3_600_000_000;
 
 /** The parsed options of a grant. Times are in microseconds since the epoch. */
 export interface GrantTerms {

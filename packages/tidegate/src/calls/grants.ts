@@ -7,6 +7,7 @@ import type { KeyRequest } from "../limiter.ts";
 import { readInstant } from "../options/instant.ts";
 import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
+import { hasField } from "../platform/untyped.ts";
 import type { GrantOptions } from "../policy/grants/grant-table.ts";
 import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
@@ -106,7 +107,7 @@ function readTerms(context: CallContext, options: GrantOptions): GrantTerms {
 
 /** Overrides have an `until`, so callers try it here too. The usual error would suggest `units`, which misleads. */
 function rejectUntil(options: GrantOptions): void {
-  if (!("until" in Object(options))) return;
+  if (!hasField(options, "until")) return;
 
   throw invalid({
     path: ["until"],

@@ -4,6 +4,7 @@ import type { FastifyInstance, FastifyPluginCallback, FastifyReply, FastifyReque
 import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
+import { hasField } from "../platform/untyped.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { Guard } from "./core/guard.ts";
 import { followResult } from "./core/guard-result.ts";
@@ -153,7 +154,7 @@ export function clientIp(request: FastifyRequest): string {
 
 /** Most plugins are registered as `app.register(plugin, options)`. That would pass the instance as our options. */
 function rejectInstance(name: string, options: unknown): void {
-  if (!("addHook" in Object(options))) return;
+  if (!hasField(options, "addHook")) return;
 
   const message = `${name} creates the plugin: write app.register(${name}(options))`;
   throw new TidegateError("INVALID_OPTION", message, { field: name });
@@ -234,7 +235,7 @@ function appendToLaterRoutes(
     const hooks = [route[phase] ?? [], hook].flat();
     Object.assign(route, { [phase]: hooks, config: { ...route.config, [hasHook]: true } });
   });
-  return (config) => hasHook in Object(config);
+  return (config) => hasField(config, hasHook);
 }
 
 type RouteConfig = FastifyRequest["routeOptions"]["config"];

@@ -12,6 +12,7 @@ import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { optionError } from "../options/options.ts";
 import { sharedByCopies } from "../platform/shared-by-copies.ts";
+import { asRecord } from "../platform/untyped.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
@@ -104,7 +105,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const guardOf = createNamedRoutes(defaults, methods, (methodOptions: MethodOptions) =>
     createCallGuard(methodOptions, {
       clientIp,
-      isAnswer: (result) => Number.isInteger(Object(result).code),
+      isAnswer: (result) => Number.isInteger(asRecord(result).code),
       extraOptions: HEADER_OPTIONS,
     }),
   );

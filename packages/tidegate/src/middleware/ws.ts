@@ -6,6 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decisions/decision.ts";
+import { asRecord } from "../platform/untyped.ts";
 import { forwardedKey } from "./core/client-key.ts";
 import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options/options.ts";
@@ -104,7 +105,7 @@ export function limitConnections<Name extends string>(
 }
 
 function isUpgradeAnswer(result: unknown): boolean {
-  const answer: Partial<UpgradeAnswer> = Object(result);
+  const answer: Partial<UpgradeAnswer> = asRecord(result);
   if (!Number.isInteger(answer.status)) return false;
 
   requireJson(answer.body);

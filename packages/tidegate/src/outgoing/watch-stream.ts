@@ -2,6 +2,7 @@
 // charged. That must work even if the caller never reads the body: it may need only the status, or drop a model's
 // answer that the provider still bills. So we read ahead into a buffer, and give up if that stays full for too long.
 
+import { hasField } from "../platform/untyped.ts";
 import { systemTimer } from "../runtime/system.ts";
 
 /** The size of the buffer. Once it is full, the server has to wait for the caller. */
@@ -93,7 +94,7 @@ export function watchStream<Chunk>(
 
 /** Whether a body is a standard ReadableStream. That of node-fetch is a stream of Node instead. */
 export function isWebStream(body: unknown): boolean {
-  return "getReader" in Object(body);
+  return hasField(body, "getReader");
 }
 
 /** The fields that the constructor of Response cannot set, or not to every value that a server may send. */

@@ -4,6 +4,7 @@
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { optionError } from "../options/options.ts";
 import type { FieldName } from "../options/problem.ts";
+import { asRecord, isObjectLike } from "../platform/untyped.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 
 interface WrittenPolicy {
@@ -33,8 +34,7 @@ export function isQuota({ algorithm }: CompiledLimit): boolean {
 export function validateThresholds({ name, settings }: WrittenPolicy, quotaNames: string[]): void {
   const { thresholds = {} } = settings;
   const path = ["policies", name, "thresholds"];
-  const isPrimitive = Object(thresholds) !== thresholds;
-  if (isPrimitive || Array.isArray(thresholds)) {
+  if (!isObjectLike(thresholds) || Array.isArray(thresholds)) {
     throw optionError(path, 'shares by name of a limit, such as { month: ["80%"] }', thresholds);
   }
 
@@ -53,7 +53,7 @@ export function resolveThresholds(
 ): number[] {
   // This can run before validateThresholds(), so the option may be anything, even null.
   const { thresholds = {} } = policy.settings;
-  if (!isQuota(limit) || !Object.hasOwn(Object(thresholds), limitName)) return [];
+  if (!isQuota(limit) || !Object.hasOwn(asRecord(thresholds), limitName)) return [];
 
   const path = ["policies", policy.name, "thresholds", limitName];
   const written = thresholds[limitName];

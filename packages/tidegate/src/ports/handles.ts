@@ -4,6 +4,7 @@
 import { optionError } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { PROTOCOL_VERSION } from "../platform/shared-by-copies.ts";
+import { asRecord, isObjectLike } from "../platform/untyped.ts";
 import type { GossipProtocol } from "./gossip-context.ts";
 import type { SharedStore } from "./shared-store.ts";
 import type { LocalStore } from "./store.ts";
@@ -49,8 +50,7 @@ function describeOptions(options: object): string {
   const sorted = Object.entries(options).sort(([a], [b]) => (a < b ? -1 : 1));
   return JSON.stringify(Object.fromEntries(sorted), (key, value) => {
     const isRoot = key === "";
-    const isPrimitive = Object(value) !== value;
-    return isRoot || isPrimitive ? value : typeof value;
+    return isRoot || !isObjectLike(value) ? value : typeof value;
   });
 }
 
@@ -76,7 +76,7 @@ export function unwrapGossip(gossip: Gossip): GossipProtocol {
 
 function unwrap(option: "store" | "gossip", handle: unknown, expected: string): unknown {
   // The application may have passed anything, even null.
-  const { version, protocol }: Partial<HandleContent> = Object(handle)[`~${option}`] ?? {};
+  const { version, protocol }: Partial<HandleContent> = asRecord(handle)[`~${option}`] ?? {};
   if (version === PROTOCOL_VERSION) return protocol;
 
   if (version === undefined) throw optionError(option, expected, handle);

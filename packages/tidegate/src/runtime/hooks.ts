@@ -1,6 +1,7 @@
 // Guards the hooks through which an application hears of events, such as onDecision. If a hook throws or rejects, that
 // must neither fail a request nor end the process, so it becomes a warning.
 
+import { asRecord } from "../platform/untyped.ts";
 import { HOOKS, type InternalTelemetry, PUBLIC_HOOKS, type Warning } from "../ports/telemetry.ts";
 import { emitWarning } from "./warnings.ts";
 
@@ -75,7 +76,7 @@ export function guardOnWarning(
 /** A hook may throw any value, even one that cannot be converted to a string. */
 function describe(error: unknown): string {
   try {
-    return String(Object(error).stack ?? error);
+    return String(asRecord(error).stack ?? error);
   } catch {
     return "it threw a value without a message";
   }

@@ -2,6 +2,7 @@
 // token buckets, so it has no arithmetic of its own.
 
 import { optionError } from "../../options/options.ts";
+import { SECOND_US } from "../../platform/time-units.ts";
 import { readOptions } from "../algorithm.ts";
 import { NAME, type NamedOptions } from "../common-options.ts";
 import { DURATION, RATE } from "../number-options.ts";
@@ -37,8 +38,6 @@ export const BURST_WORDS = {
     for: ["Length of a burst", "5s"],
   },
 } as const;
-
-const SECOND_US = 1_000_000;
 
 /**
  * Creates two token buckets for a policy. One is refilled at `rate`, and holds one second of it plus the burst: in the

@@ -2,6 +2,7 @@
 // limit. It works in two steps: find the first day of a window, by plain date arithmetic, and then the instant at which
 // that day starts in the zone. In this file, a "day" is a local date, counted from 1970-01-01.
 
+import { SECOND_US } from "../../platform/time-units.ts";
 import { createOffsets, DAY_SECONDS, instantOfLocalTime } from "./time-zone.ts";
 
 /** A window of the local calendar. */
@@ -49,8 +50,6 @@ export interface Calendar {
 export const WINDOW_START = 1;
 export const WINDOW_END = 2;
 const BOUNDARIES = 5;
-
-const SECOND_US = 1_000_000;
 
 /**
  * Creates a calendar. A date starts when the zone's clocks first show 00:00 or, if a clock change skips midnight, right

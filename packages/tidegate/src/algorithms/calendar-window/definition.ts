@@ -3,6 +3,7 @@
 
 import { optionError, validateFlag, validateNumber, validateWord } from "../../options/options.ts";
 import type { FieldName } from "../../options/problem.ts";
+import { DAY_US } from "../../platform/time-units.ts";
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { NAME, NAME_OR_ID, SOFT, type SoftOptions } from "../common-options.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
@@ -41,7 +42,6 @@ export interface CalendarWindowOptions<Unit extends string = string> extends Sof
 
 /** The shortest usual length of each period. */
 const SHORTEST_DAYS = { day: 1, week: 7, month: 28, year: 365 };
-const DAY_US = 86_400_000_000;
 
 // A rule names the format of a stored state, such as "6cw,month,Europe/Berlin/15/T1430". It begins with one of these
 // codes, in which 6 is the width of the state.

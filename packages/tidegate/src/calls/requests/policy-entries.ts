@@ -12,6 +12,7 @@ import type {
 import { optionError, unknownName, validateWord } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
+import { asRecord } from "../../platform/untyped.ts";
 import { type CompiledPolicy, compilePolicy } from "../../policy/compile-policy.ts";
 import { validateCoordination } from "../../policy/coordination-rules.ts";
 import { type GrantName, GrantTable } from "../../policy/grants/grant-table.ts";
@@ -309,7 +310,7 @@ function withStoreDefaults(
   const missing = Object.entries(defaults).filter(([option]) => {
     // The default timeout of "hybrid" is longer than that of any store.
     if (option === "timeout" && coordination === "hybrid") return false;
-    return Object(options)[option] === undefined;
+    return asRecord(options)[option] === undefined;
   });
   return missing.length === 0 ? options : { ...options, ...Object.fromEntries(missing) };
 }

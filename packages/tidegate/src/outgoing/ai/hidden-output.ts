@@ -1,7 +1,8 @@
 // A model may be billed for output that never arrives as text, such as its reasoning. If a server then reports no
 // usage, counting the text would charge far too little. This file recognises such calls.
 
-import { isObject, type Json, objectsIn } from "./json.ts";
+import { isObjectLike } from "../../platform/untyped.ts";
+import { type Json, objectsIn } from "./json.ts";
 
 /** Families whose providers keep the reasoning to themselves. Open models send theirs. */
 const HIDING_MODEL = /\b(?:o\d|gpt-(?![34]|oss)|gemini|grok|claude)/i;
@@ -18,7 +19,7 @@ export function mayHideOutput(body: Json, models: unknown[]): boolean {
   if (models.some((model) => typeof model === "string" && HIDING_MODEL.test(model))) return true;
 
   // The AI SDK has further settings for each provider, as in `providerOptions: { openai: { reasoningEffort } }`.
-  const providerSettings = isObject(body.providerOptions)
+  const providerSettings = isObjectLike(body.providerOptions)
     ? Object.values(body.providerOptions)
     : [];
   return objectsIn([body, ...providerSettings]).some(enablesHiddenOutput);

@@ -1,6 +1,7 @@
 // Reads untrusted JSON: the requests to language models, and their responses.
 
 import { MAX_UNITS } from "../../options/options.ts";
+import { isObjectLike } from "../../platform/untyped.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
 export type Json = any;
@@ -30,9 +31,5 @@ export function largestCount(object: Json, fields: readonly string[]): number | 
 
 /** Returns the objects in a list; none if the value is no list. */
 export function objectsIn(value: unknown): Json[] {
-  return Array.isArray(value) ? value.filter(isObject) : [];
-}
-
-export function isObject(value: unknown): value is object {
-  return Object(value) === value;
+  return Array.isArray(value) ? value.filter(isObjectLike) : [];
 }

@@ -14,6 +14,7 @@ import {
   validateWord,
 } from "../../options/options.ts";
 import { show } from "../../options/problem.ts";
+import { isObjectLike } from "../../platform/untyped.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 
 /** A call to a model, before it is sent. */
@@ -142,8 +143,7 @@ export function validateBudget(
   }
 
   // A function has no entries. Its results are validated at each call.
-  const isObjectOrFunction = Object(prices) === prices;
-  if (!isObjectOrFunction) {
+  if (!isObjectLike(prices)) {
     throw optionError("prices", "an object by model, or a function", prices);
   }
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);

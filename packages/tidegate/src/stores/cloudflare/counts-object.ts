@@ -1,6 +1,7 @@
 // The Durable Object that keeps counts in its own SQLite. Each request brings a batch of calls from a Worker, and runs
 // as one transaction. The object keeps nothing in memory, so Cloudflare may evict it between any two requests.
 
+import { SECOND_US } from "../../platform/time-units.ts";
 import { createWallClock } from "../../runtime/system-clock.ts";
 import { NO_ROW, RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
 import type { RowCall } from "../rows/row-calls.ts";
@@ -16,7 +17,6 @@ import { readWire, writeWire } from "./object-wire.ts";
 
 /** A write may delete this many expired rows, so that they go faster than new ones come. */
 const SWEPT_PER_CHANGE = 2;
-const SECOND_US = 1_000_000;
 
 /** The part of a Durable Object's storage that Tidegate uses. */
 export interface ObjectStorage {

@@ -2,6 +2,7 @@
 // of its own, the mark, and raises it together with the counts that it commits. If that row is later gone or has a
 // lower number, those counts are gone too.
 
+import { SECOND_US } from "../../platform/time-units.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import type { RowChange, StoredRows } from "../rows/row-batch.ts";
 import { MARK_PREFIX } from "../rows/row-calls.ts";
@@ -10,7 +11,6 @@ import { MARK_PREFIX } from "../rows/row-calls.ts";
 const INTERVAL_US = 10_000;
 /** The same for commits that would not otherwise wait for the disk. A mark makes them wait, so it is rarer. */
 const NON_DURABLE_INTERVAL_US = 1_000_000;
-const SECOND_US = 1_000_000;
 const DAY_S = 86_400;
 
 export class DataMark {

@@ -1,14 +1,13 @@
 // Decides which writes must survive a crash of the database, and warns if counts are at risk or lost. A commit that
 // waits for the disk is slow. That is worth it for a monthly quota, but not for a count that expires within minutes.
 
+import { DAY_US } from "../../platform/time-units.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { isPlainTake } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { RowCall } from "../rows/row-calls.ts";
 import type { RowDatabase } from "./row-database.ts";
-
-const DAY_US = 86_400_000_000;
 
 /**
  * Whether the commit of a call must wait for the disk. All calls must, except plain checks and takes whose policies

@@ -3,6 +3,7 @@
 //
 // All settings end with their transaction, so a connection pooler may pass each transaction to another session.
 
+import { SECOND_US } from "../../platform/time-units.ts";
 import type { RowChange } from "../rows/row-batch.ts";
 import type { Statement } from "./postgres-session.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
@@ -17,7 +18,6 @@ const WAIT_SHARE_OF_AGE = 0.25;
 
 /** The server must give up before the store does: an abandoned statement would keep its connection. */
 const STATEMENT_MS = 0.8 * TRANSACTION_MS;
-const SECOND_US = 1_000_000;
 
 /**
  * With row_security off, a policy that would hide rows causes an error instead. With enable_seqscan off, a prepared

@@ -4,6 +4,7 @@
 import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { messageOf } from "../../platform/message-of.ts";
+import { SECOND_US } from "../../platform/time-units.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { NO_ROW } from "../rows/row-batch.ts";
@@ -38,7 +39,6 @@ const SET_UP = `
   PRAGMA journal_size_limit = ${MAX_LOG_BYTES};
   ${SQLITE_TABLE}`;
 
-const SECOND_US = 1_000_000;
 const RETRY_MS = 1;
 /** Shortest time between two checks for deleted files. A new process needs longer to create them again. */
 const FILE_CHECK_INTERVAL_US = 1_000;

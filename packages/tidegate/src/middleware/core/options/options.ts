@@ -6,6 +6,7 @@ import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../../options/client
 import { MAX_UNITS, optionError, validateOptions } from "../../../options/options.ts";
 import { type FieldName, invalid, show } from "../../../options/problem.ts";
 import { type TrustedProxies, validateTrustProxy } from "../../../options/trusted-proxies.ts";
+import { hasField } from "../../../platform/untyped.ts";
 import { MAX_LIST_REQUESTS, validateCost } from "../../../policy/request.ts";
 import { emitWarning, type Warning } from "../../../runtime/warnings.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "../response/rate-limit-headers.ts";
@@ -178,7 +179,7 @@ function readHeaderVersion(headers: boolean | HeaderVersion): HeaderVersion | un
  * suggest `limits`, which means something else, so they get an error of their own.
  */
 function rejectShortForm(options: unknown): void {
-  const field = ["limit", "window", "max", "windowMs"].find((name) => name in Object(options));
+  const field = ["limit", "window", "max", "windowMs"].find((name) => hasField(options, name));
   if (field === undefined) return;
 
   throw invalid({

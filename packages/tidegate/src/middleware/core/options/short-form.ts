@@ -6,6 +6,7 @@ import { createLimiter } from "../../../create-limiter.ts";
 import type { Limiter } from "../../../limiter.ts";
 import { optionError, validateName, validateOptions } from "../../../options/options.ts";
 import { invalid } from "../../../options/problem.ts";
+import { hasField } from "../../../platform/untyped.ts";
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../misuse.ts";
@@ -64,7 +65,7 @@ export function toLongForm<Options extends AnyShortForm>(
 }
 
 function validateShortForm(options: AnyShortForm, extraOptions: readonly string[]): void {
-  const longFormOption = LONG_FORM_OPTIONS.find((field) => field in Object(options));
+  const longFormOption = LONG_FORM_OPTIONS.find((field) => hasField(options, field));
   if (longFormOption !== undefined) {
     throw invalid({
       path: [longFormOption],

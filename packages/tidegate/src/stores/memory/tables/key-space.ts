@@ -94,7 +94,7 @@ export class KeySpace extends PolicyTables {
       if (this.hasSeveralWidths) this.sweepOtherWidths(policy, this.#sweepSlots, now);
     }
 
-    // One free byte admits a key of any size, so the store may end up slightly above its bound.
+    // One free byte is enough for a key of any size, so the store may end up slightly above its bound.
     const hasRoom = this.#evictDownTo(this.#maxBytes - 1, policy, now, kept);
     if (!hasRoom) this.#listener.overflowed(policy.name);
     return hasRoom;

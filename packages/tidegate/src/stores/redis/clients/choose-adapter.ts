@@ -2,6 +2,7 @@
 // imports neither ioredis nor redis for them.
 
 import { invalid } from "../../../options/problem.ts";
+import { asRecord } from "../../../platform/untyped.ts";
 import { NO_MOCK } from "../faults.ts";
 import { type RedisCommands, sendOutsideRequests } from "../redis-commands.ts";
 import { followConnection } from "./client-connection.ts";
@@ -45,7 +46,7 @@ export function adaptClient(client: RedisClient): RedisCommands {
 }
 
 function chooseAdapter(client: RedisClient): RedisCommands {
-  const has = (method: string) => typeof Object(client)[method] === "function";
+  const has = (method: string) => typeof asRecord(client)[method] === "function";
   if (has("evalsha") && has("call")) return adaptIoredis(client as IoredisLike);
   if (has("evalSha") && has("sendCommand")) return adaptNodeRedis(client as NodeRedisClient);
 

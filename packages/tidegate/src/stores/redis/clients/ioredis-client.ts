@@ -1,6 +1,7 @@
 // Sends the store's commands through an application's client of ioredis.
 
 import type { Cluster, Command, Redis } from "ioredis";
+import { asRecord } from "../../../platform/untyped.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
 import { slotOf } from "../protocol/key.ts";
 import type { RedisCommands } from "../redis-commands.ts";
@@ -53,7 +54,7 @@ export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
 export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
   const risks: Warning[] = [];
 
-  const { sentinels, failoverDetector } = Object(ioredis.options);
+  const { sentinels, failoverDetector } = asRecord(ioredis.options);
   if (sentinels && !failoverDetector) risks.push(MISSES_FAILOVERS);
 
   const canGuardCommands = findCommandClass(ioredis) && exposesQueues(withInternals(ioredis));

@@ -4,6 +4,7 @@
 // writes. If that time has changed, or the number has not risen, Redis has lost the mark, and likely counts too.
 // Inspections run beside the checks: once a minute while there are calls, and sooner after a call has failed.
 
+import { DAY_US } from "../../../platform/time-units.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import type { Listeners } from "../../../ports/listeners.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
@@ -13,7 +14,6 @@ import { type Shards, spreadTags } from "../shards.ts";
 import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 import { type InspectServer, readInfo } from "./inspect-server.ts";
 
-const DAY_US = 86_400_000_000;
 const INTERVAL_US = 60_000_000;
 /** A failed call may mean a restart of Redis, so the next inspection comes sooner. */
 const INTERVAL_AFTER_FAILURE_US = 5_000_000;

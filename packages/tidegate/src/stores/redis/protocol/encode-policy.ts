@@ -9,9 +9,8 @@
 import { definitionOf } from "../../../algorithms/algorithms.ts";
 import { hasEntries } from "../../../algorithms/dispatch.ts";
 import { countIdOf } from "../../../algorithms/state/stored-rules.ts";
+import { HOUR_US } from "../../../platform/time-units.ts";
 import type { Policy } from "../../../policy/policy.ts";
-
-const HOUR_US = 3_600_000_000;
 
 interface EncodedPolicy {
   /** The hour since the epoch for which it was written. */
