@@ -1,5 +1,5 @@
-// One memory budget for the connections of all ports. If it is full, a new connection is still accepted, and the least
-// deserving one is cut. See docs/design/protocols.md.
+// One memory budget for the connections of all ports. If it is full, a new connection is still accepted, and
+// another is cut: its socket is destroyed at once. See docs/design/protocols.md.
 
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
@@ -9,15 +9,20 @@ import { type Budget, Connection, type PortRules, RANK } from "./connection.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
 const BASE_BYTES = { plain: 12_288, tls: 65_536, handshake: 131_072 };
-/** File descriptors are limited too, so a connection counts as at least this part of the budget. */
+/** File descriptors are limited too, so a connection counts as at least the budget divided by this. */
 const MAX_CONNECTIONS = 16_000;
-/** Unauthenticated connections may always use this part of the budget, so that a new caller can authenticate. */
+/** Unauthenticated connections may always use this share of the budget, so that a new caller can authenticate. */
 const UNAUTHENTICATED_SHARE = 1 / 4;
 /** Idle time adds to the weight of a connection, up to this limit. */
 const MAX_IDLE_MS = 30_000;
 /** Memory that the last input of a connection may have taken before its cut. */
 const UNMEASURED_BYTES = 262_144;
 const TICK_MS = 1_000;
+/** By default, the budget is a share of the heap, but not less than 64 MiB. */
+const DEFAULT_HEAP_SHARE = 1 / 8;
+const MIN_DEFAULT_BYTES = 67_108_864;
+/** No client is exempt from finishing its handshake in time. */
+const HANDSHAKE_RULES: PortRules = { needsNoToken: () => false };
 
 export class ConnectionBudget implements Budget {
   /** The time of the last tick. */
@@ -31,11 +36,15 @@ export class ConnectionBudget implements Budget {
   readonly #unauthenticated = new Set<Connection>();
   #bytes = 0;
   #unauthenticatedBytes = 0;
+  /** Memory of connections that are cut, but whose sockets have not closed yet. */
   #closingBytes = 0;
 
   constructor(
     timers: Pick<Timers, "now" | "every">,
-    maxBytes = Math.max(67_108_864, getHeapStatistics().heap_size_limit / 8),
+    maxBytes = Math.max(
+      MIN_DEFAULT_BYTES,
+      getHeapStatistics().heap_size_limit * DEFAULT_HEAP_SHARE,
+    ),
   ) {
     this.#maxBytes = maxBytes;
     this.nowMs = timers.now();
@@ -52,32 +61,44 @@ export class ConnectionBudget implements Budget {
   /** Puts each connection of a server under the budget. `accept` receives it, with TLS after the handshake. */
   watch(server: Server, rules: PortRules, accept: (connection: Connection) => void): void {
     const connect = (socket: Socket, baseBytes: number) => {
-      const connection = this.#open(socket, rules, baseBytes);
+      const connection = this.#add(socket, rules, baseBytes);
       accept(connection);
       connection.measureMemory();
     };
-    if (!(server instanceof TlsServer)) {
+
+    if (server instanceof TlsServer) {
+      this.#watchHandshakes(server, (socket) => connect(socket, BASE_BYTES.tls));
+    } else {
       server.on("connection", (socket) => connect(socket, BASE_BYTES.plain));
-      return;
     }
+  }
+
+  /** Counts each TCP socket as a connection until its handshake ends. Then `onSecure` receives the TLS socket. */
+  #watchHandshakes(server: TlsServer, onSecure: (socket: Socket) => void): void {
     // A TLS socket has no public link to its TCP socket, but it has the same addresses.
     const handshakes = new Map<string, Connection>();
+
     server.on("connection", (socket: Socket) => {
-      const name = nameOf(socket);
-      const connection = this.#open(socket, { needsNoToken: () => false }, BASE_BYTES.handshake);
-      handshakes.set(name, connection);
-      socket.on("close", () => handshakes.get(name) === connection && handshakes.delete(name));
+      const addresses = addressesOf(socket);
+      const connection = this.#add(socket, HANDSHAKE_RULES, BASE_BYTES.handshake);
+      handshakes.set(addresses, connection);
+      socket.on("close", () => {
+        if (handshakes.get(addresses) === connection) handshakes.delete(addresses);
+      });
       connection.measureMemory();
     });
     server.on("secureConnection", (socket) => {
-      const handshake = handshakes.get(nameOf(socket));
-      if (handshake !== undefined) this.#close(handshake);
-      handshakes.delete(nameOf(socket));
-      connect(socket, BASE_BYTES.tls);
+      const addresses = addressesOf(socket);
+      const handshake = handshakes.get(addresses);
+      if (handshake !== undefined) this.#remove(handshake);
+      handshakes.delete(addresses);
+      onSecure(socket);
     });
-    // After the timeout of a handshake, node:tls only reports it. First, because "clientError" would send a response.
+
+    // If a handshake times out, node:tls only reports it. This listener runs first, or "clientError" would respond.
     server.prependListener("tlsClientError", (_, socket) => socket.destroy());
-    // Otherwise a silent client would delay the stop.
+
+    // A client that is silent in its handshake must not delay the stop of the server.
     const close = server.close.bind(server);
     server.close = (closed) => {
       for (const { socket } of handshakes.values()) socket.destroy();
@@ -85,73 +106,92 @@ export class ConnectionBudget implements Budget {
     };
   }
 
-  /** Records that the client of a connection has authenticated, or needs no credentials. */
+  /** Raises the rank of a connection whose client has authenticated, or needs no credentials. */
   trust(socket: Socket, rank: number): void {
     const connection = this.#connections.get(socket);
     if (connection === undefined || connection.rank >= rank) return;
-    if (this.#unauthenticated.delete(connection)) this.#unauthenticatedBytes -= connection.bytes;
+
+    if (connection.rank === RANK.unauthenticated) {
+      this.#unauthenticated.delete(connection);
+      this.#unauthenticatedBytes -= connection.budgetedBytes;
+    }
     connection.rank = rank;
   }
 
   report(connection: Connection, bytes: number): void {
     if (!this.#connections.has(connection.socket)) return;
-    this.#set(connection, Math.max(bytes, Math.floor(this.#maxBytes / MAX_CONNECTIONS)));
-    while (this.#bytes > this.#maxBytes) this.cut(this.#leastDeserving());
+
+    const minBytes = Math.floor(this.#maxBytes / MAX_CONNECTIONS);
+    this.#setBytes(connection, Math.max(bytes, minBytes));
+    while (this.#bytes > this.#maxBytes) this.cut(this.#chooseVictim());
   }
 
   cut(connection: Connection): void {
-    const bytes = connection.bytes + UNMEASURED_BYTES;
-    if (!this.#close(connection)) return;
-    this.#closingBytes += bytes;
+    if (!this.#connections.has(connection.socket)) return;
+
+    const closingBytes = connection.budgetedBytes + UNMEASURED_BYTES;
+    this.#remove(connection);
+    this.#closingBytes += closingBytes;
     connection.socket.on("close", () => {
-      this.#closingBytes -= bytes;
+      this.#closingBytes -= closingBytes;
     });
+
     this.shedCounts.connections += 1;
     connection.socket.destroy();
-    // Later, because the protocol itself may have caused the cut.
+    // The protocol itself may have caused the cut, so it is released only after its code has returned.
     Promise.resolve().then(() => connection.protocol?.release?.());
   }
 
-  #open(socket: Socket, rules: PortRules, baseBytes: number): Connection {
+  #add(socket: Socket, rules: PortRules, baseBytes: number): Connection {
     const connection = new Connection(socket, this, rules, baseBytes);
     this.#connections.set(socket, connection);
     this.#unauthenticated.add(connection);
-    socket.on("close", () => this.#close(connection));
+    socket.on("close", () => this.#remove(connection));
     return connection;
   }
 
-  /** Returns false if the connection is closed already. */
-  #close(connection: Connection): boolean {
-    this.#set(connection, 0);
+  #remove(connection: Connection): void {
+    this.#setBytes(connection, 0);
     this.#unauthenticated.delete(connection);
-    return this.#connections.delete(connection.socket);
+    this.#connections.delete(connection.socket);
   }
 
-  #set(connection: Connection, bytes: number): void {
-    this.#bytes += bytes - connection.bytes;
-    if (connection.rank === RANK.unauthenticated)
-      this.#unauthenticatedBytes += bytes - connection.bytes;
-    connection.bytes = bytes;
+  #setBytes(connection: Connection, bytes: number): void {
+    const growth = bytes - connection.budgetedBytes;
+    connection.budgetedBytes = bytes;
+    this.#bytes += growth;
+    if (connection.rank === RANK.unauthenticated) this.#unauthenticatedBytes += growth;
   }
 
-  /** Returns the oldest unauthenticated connection if those exceed their share, or the heaviest of the lowest rank. */
-  #leastDeserving(): Connection {
+  /**
+   * Returns the oldest unauthenticated connection if those exceed their share. Otherwise the others exceed theirs, and
+   * it returns the heaviest of their lowest rank. So there is always a victim while the budget is exceeded.
+   */
+  #chooseVictim(): Connection {
     if (this.#unauthenticatedBytes > this.#maxBytes * UNAUTHENTICATED_SHARE) {
-      return this.#unauthenticated.values().next().value!;
+      const [oldest] = this.#unauthenticated;
+      return oldest!;
     }
-    const weightOf = ({ bytes, lastInputMs }: Connection) =>
-      bytes * (TICK_MS + Math.min(this.nowMs - lastInputMs, MAX_IDLE_MS));
-    let found: Connection | undefined;
+
+    let victim: Connection | undefined;
     for (const connection of this.#connections.values()) {
       if (connection.rank === RANK.unauthenticated) continue;
-      found ??= connection;
-      if ((found.rank - connection.rank || weightOf(connection) - weightOf(found)) > 0)
-        found = connection;
+      if (victim === undefined || isCutBefore(connection, victim)) victim = connection;
     }
-    return found!;
+    return victim!;
   }
 }
 
-function nameOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+function isCutBefore(connection: Connection, other: Connection): boolean {
+  if (connection.rank !== other.rank) return connection.rank < other.rank;
+  return weightOf(connection) > weightOf(other);
+}
+
+/** Memory times idle time. A tick is added, so that active connections still compare by their memory. */
+function weightOf({ budgetedBytes, idleMs }: Connection): number {
+  return budgetedBytes * (TICK_MS + Math.min(idleMs, MAX_IDLE_MS));
+}
+
+function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
   return `${localAddress} ${remoteAddress} ${remotePort}`;
 }

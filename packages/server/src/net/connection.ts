@@ -6,6 +6,7 @@
 //   time while unauthenticated   after 10 s           after 20 s
 //   cost while unauthenticated   above 1 MiB          above 2 MiB
 //
+// The last two bounds are the allowance of a client that has not authenticated.
 // The cost stands for processor time, and is counted in bytes: the input, plus a fixed amount for each chunk and call.
 
 import type { Socket } from "node:net";
@@ -24,8 +25,10 @@ export const CALL_COST = 1_024;
 const MAX_AGE_MS = 60_000;
 const MAX_UNAUTHENTICATED_MS = ARRIVAL_MS;
 const MAX_UNAUTHENTICATED_COST = 1_048_576;
+/** A connection is cut when it has used its allowance this many times. */
+const CUT_FACTOR = 2;
 /** The largest chunk that is read while the budget is congested, except from a named caller. */
-const SMALL_CHUNK = 2_048;
+const SMALL_CHUNK_BYTES = 2_048;
 
 /**
  * If memory is short, lower ranks are cut first. A connection is unauthenticated until its first accepted call. That
@@ -60,21 +63,31 @@ export interface Budget {
   cut(connection: Connection): void;
 }
 
+/** The time and the cost that an unauthenticated client has used, and their bounds. */
+interface Allowance {
+  sinceMs: number;
+  cutAfterMs: number;
+  cost: number;
+  readonly maxCost: number;
+}
+
 export class Connection {
   readonly socket: Socket;
-  protocol: Protocol | undefined;
-  rank: number = RANK.unauthenticated;
-  /** The memory that the budget counts for this connection. */
-  bytes = 0;
-  lastInputMs: number;
   readonly maxAgeMs: number;
-  readonly #openedMs: number;
+  /** The protocol registers itself here. There is none during a TLS handshake. */
+  protocol: Protocol | undefined;
+  /** One of RANK. Only the budget changes it. */
+  rank: number = RANK.unauthenticated;
+  /** The memory that the budget counts for this connection. Only the budget changes it. */
+  budgetedBytes = 0;
+
   readonly #budget: Budget;
   readonly #rules: PortRules;
   /** Memory of the idle socket. */
   readonly #baseBytes: number;
-  /** These count only while the rank is unauthenticated. */
-  readonly #unauthenticated: { sinceMs: number; cutAfterMs: number; cost: number; maxCost: number };
+  readonly #openedMs: number;
+  readonly #allowance: Allowance;
+  #lastInputMs: number;
 
   constructor(socket: Socket, budget: Budget, rules: PortRules, baseBytes: number) {
     this.socket = socket;
@@ -82,12 +95,13 @@ export class Connection {
     this.#rules = rules;
     this.#baseBytes = baseBytes;
     this.#openedMs = budget.nowMs;
-    this.lastInputMs = budget.nowMs;
-    // Up to a fifth more, by the client's port, so that connections that opened together do not close together.
+    this.#lastInputMs = budget.nowMs;
+
+    // The client's port adds up to a fifth as jitter, so that connections that opened together do not close together.
     this.maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
-    this.#unauthenticated = {
+    this.#allowance = {
       sinceMs: budget.nowMs,
-      cutAfterMs: 2 * MAX_UNAUTHENTICATED_MS,
+      cutAfterMs: CUT_FACTOR * MAX_UNAUTHENTICATED_MS,
       cost: 0,
       maxCost: MAX_UNAUTHENTICATED_COST + (rules.extraBytes ?? 0),
     };
@@ -98,17 +112,30 @@ export class Connection {
     return this.#budget.nowMs - this.#openedMs > this.maxAgeMs && !this.#rules.keepsConnections;
   }
 
-  /** Whether the protocol should close gracefully, because the client has not authenticated. Output counts as cost. */
-  get mustClose(): boolean {
-    if (this.rank !== RANK.unauthenticated) return false;
-    const { sinceMs, cost, maxCost } = this.#unauthenticated;
-    const isLate = this.#budget.nowMs - sinceMs > MAX_UNAUTHENTICATED_MS;
-    return (isLate || cost + this.socket.bytesWritten > maxCost) && !this.#resetIfExempt();
+  get idleMs(): number {
+    return this.#budget.nowMs - this.#lastInputMs;
   }
 
-  /** Postpones the cut once, so that the last request before a graceful close can finish. */
-  awaitLastAnswer(): void {
-    this.#unauthenticated.cutAfterMs = 2 * MAX_UNAUTHENTICATED_MS + ARRIVAL_MS;
+  /**
+   * Renews the allowance of a client that needs no token, if it has run out. For any other unauthenticated client, it
+   * is then "exceeded", and the protocol should close gracefully. Here, output counts as cost too.
+   */
+  checkAllowance(): "ok" | "exceeded" {
+    if (this.rank !== RANK.unauthenticated) return "ok";
+
+    const { sinceMs, cost, maxCost } = this.#allowance;
+    const isLate = this.#budget.nowMs - sinceMs > MAX_UNAUTHENTICATED_MS;
+    const isTooCostly = cost + this.socket.bytesWritten > maxCost;
+    if (!isLate && !isTooCostly) return "ok";
+    if (!this.#isExempt) return "exceeded";
+
+    this.#renewAllowance();
+    return "ok";
+  }
+
+  /** Lets the last request before a graceful close finish. Further calls add no more time. */
+  postponeCut(): void {
+    this.#allowance.cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS + ARRIVAL_MS;
   }
 
   cut(): void {
@@ -118,45 +145,56 @@ export class Connection {
   /** While the budget is congested, cutting others frees nothing. So a costly chunk cuts its own connection, unread. */
   beforeRead(chunk: Buffer, isCostly?: (chunk: Buffer) => boolean): void {
     if (!this.#budget.isCongested || this.rank === RANK.named) return;
-    if (chunk.length > SMALL_CHUNK || isCostly?.(chunk)) this.cut();
+    if (chunk.length > SMALL_CHUNK_BYTES || isCostly?.(chunk)) this.cut();
   }
 
   afterRead(bytes: number): void {
-    this.lastInputMs = this.#budget.nowMs;
+    this.#lastInputMs = this.#budget.nowMs;
     this.addCost(bytes + PIECE_BYTES);
     this.measureMemory();
   }
 
   addCost(added: number): void {
     if (this.rank !== RANK.unauthenticated) return;
-    this.#unauthenticated.cost += added;
-    const { cost, maxCost } = this.#unauthenticated;
-    if (cost > 2 * maxCost && !this.#resetIfExempt()) this.cut();
+
+    this.#allowance.cost += added;
+    if (this.#allowance.cost <= CUT_FACTOR * this.#allowance.maxCost) return;
+
+    if (this.#isExempt) this.#renewAllowance();
+    else this.cut();
   }
 
-  /** Call it whenever the memory may have grown. */
+  /** Call it whenever the memory may have grown. It may cut this connection, or others. */
   measureMemory(): void {
     const { readableLength, writableLength } = this.socket;
-    const unread = readableLength + Math.min(readableLength, HIGH_WATER_MARK) * PIECE_BYTES;
-    const bytes = unread + writableLength + (this.protocol?.heldBytes ?? 0);
+    const unreadBytes = readableLength + Math.min(readableLength, HIGH_WATER_MARK) * PIECE_BYTES;
+    const bytes = unreadBytes + writableLength + (this.protocol?.heldBytes ?? 0);
+
     if (bytes > MAX_CONNECTION_BYTES + (this.#rules.extraBytes ?? 0)) this.cut();
     else this.#budget.report(this, this.#baseBytes + bytes);
   }
 
   /** Call it every second. */
   tick(): void {
-    const { sinceMs, cutAfterMs } = this.#unauthenticated;
-    const isLate = this.rank === RANK.unauthenticated && this.#budget.nowMs - sinceMs > cutAfterMs;
-    if (isLate && !this.#resetIfExempt()) this.socket.destroy();
-    else this.measureMemory();
+    const { sinceMs, cutAfterMs } = this.#allowance;
+    if (this.rank === RANK.unauthenticated && this.#budget.nowMs - sinceMs > cutAfterMs) {
+      if (!this.#isExempt) {
+        this.socket.destroy();
+        return;
+      }
+      this.#renewAllowance();
+    }
+    this.measureMemory();
   }
 
-  /** A client that needs no token is exempt, because pools connect long before they call. Returns whether it is. */
-  #resetIfExempt(): boolean {
-    if (!this.#rules.needsNoToken(this.socket)) return false;
-    this.#unauthenticated.sinceMs = this.#budget.nowMs;
-    // Offsets the output so far, which mustClose adds.
-    this.#unauthenticated.cost = -this.socket.bytesWritten;
-    return true;
+  /** A client that needs no token may stay unauthenticated, because pools connect long before they call. */
+  get #isExempt(): boolean {
+    return this.#rules.needsNoToken(this.socket);
+  }
+
+  #renewAllowance(): void {
+    this.#allowance.sinceMs = this.#budget.nowMs;
+    // This offsets the output so far, which checkAllowance adds.
+    this.#allowance.cost = -this.socket.bytesWritten;
   }
 }

@@ -16,14 +16,14 @@ import { type Address, ListenError, type PortSettings } from "./listen-error.ts"
 export interface TcpProtocol {
   /** Checks the timeouts. Called every second. */
   tick(nowMs: number): void;
-  /** Accepts no new calls, and closes the socket after the last answer. */
+  /** Accepts no new calls, and closes the socket after the last response. */
   shutDown(): void;
 }
 
 /** Creates a server with the current certificate, and gives it each renewed one. */
 export type Secure = <S extends TlsServer>(create: (options: TlsOptions) => S) => S;
 
-/** The parts that every port needs. */
+/** The dependencies of every port. */
 export interface Listening {
   /** Provides the certificate. Without it, the server speaks clear text. */
   readonly secure?: Secure | undefined;
@@ -47,7 +47,7 @@ export interface TcpServer {
 }
 
 const TICK_MS = 1_000;
-const SOCKETS = { noDelay: true, highWaterMark: HIGH_WATER_MARK };
+const SOCKET_OPTIONS = { noDelay: true, highWaterMark: HIGH_WATER_MARK };
 
 /** @throws ListenError if the port is not available. */
 export async function startTcpServer(
@@ -55,57 +55,70 @@ export async function startTcpServer(
   port: PortSettings,
   connect: (connection: Connection) => TcpProtocol,
 ): Promise<TcpServer> {
-  const { alpn, timers, secure, budget, access } = options;
+  const { timers, budget, access } = options;
+  const server = createPlainOrTlsServer(options);
+
   const protocols = new Map<Connection, TcpProtocol>();
-  let stopped: Promise<void> | undefined;
-  const handshake = { ALPNProtocols: alpn, handshakeTimeout: ARRIVAL_MS };
-  const server =
-    secure === undefined
-      ? createServer(SOCKETS)
-      : secure((tls) => createTlsServer({ ...tls, ...SOCKETS, ...handshake }));
   budget.watch(server, access, (connection) => {
     protocols.set(connection, connect(connection));
-    connection.socket.prependListener("data", (chunk: Buffer) => connection.beforeRead(chunk));
-    connection.socket.on("data", (chunk: Buffer) => connection.afterRead(chunk.length));
-    connection.socket.on("close", () => protocols.delete(connection));
+
+    // The protocol has added its own "data" listener. These two run before and after it.
+    const { socket } = connection;
+    socket.prependListener("data", (chunk: Buffer) => connection.beforeRead(chunk));
+    socket.on("data", (chunk: Buffer) => connection.afterRead(chunk.length));
+    socket.on("close", () => protocols.delete(connection));
   });
+
   const address = await listen(server, port);
   const stopTicks = timers.every(TICK_MS, () => {
     const nowMs = timers.now();
     for (const protocol of protocols.values()) protocol.tick(nowMs);
   });
-  const cut = () => {
+
+  function closeGracefully(): Promise<void> {
+    return new Promise((resolve) => {
+      server.close(() => resolve());
+      for (const protocol of protocols.values()) protocol.shutDown();
+    });
+  }
+
+  function destroySockets(): void {
     for (const { socket } of protocols.keys()) socket.destroy();
-  };
-  return {
-    address,
-    drain(graceMs) {
-      stopped ??= new Promise<void>((resolve) => {
-        server.close(() => resolve());
-        for (const protocol of protocols.values()) protocol.shutDown();
-      }).finally(stopTicks);
-      if (graceMs === 0) cut();
-      else {
-        const cancel = timers.after(graceMs, cut);
-        stopped.finally(cancel);
-      }
-      return stopped;
-    },
-  };
+  }
+
+  let closed: Promise<void> | undefined;
+  function drain(graceMs: number): Promise<void> {
+    closed ??= closeGracefully().finally(stopTicks);
+    if (graceMs === 0) {
+      destroySockets();
+    } else {
+      const cancelTimer = timers.after(graceMs, destroySockets);
+      closed.finally(cancelTimer);
+    }
+    return closed;
+  }
+
+  return { address, drain };
+}
+
+function createPlainOrTlsServer({ secure, alpn }: TcpServerOptions): Server {
+  if (secure === undefined) return createServer(SOCKET_OPTIONS);
+
+  const handshake = { ALPNProtocols: alpn, handshakeTimeout: ARRIVAL_MS };
+  return secure((tls) => createTlsServer({ ...tls, ...SOCKET_OPTIONS, ...handshake }));
 }
 
 /** @throws ListenError if the port is not available. */
 export async function listen(server: Server, settings: PortSettings): Promise<Address> {
   const { host, port, reusePort } = settings;
+  // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
+  const options = host === "::" ? { port, reusePort } : { host, port, reusePort };
   try {
-    // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
-    await once(
-      server.listen(host === "::" ? { port, reusePort } : { host, port, reusePort }),
-      "listening",
-    );
+    await once(server.listen(options), "listening");
   } catch (error) {
     throw new ListenError(settings, error);
   }
+
   // A failed accept must not end the process.
   server.on("error", () => undefined);
   return { host, port: (server.address() as AddressInfo).port };

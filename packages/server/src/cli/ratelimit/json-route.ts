@@ -19,7 +19,7 @@ import type { RateLimitService } from "../../frontends/envoy/rate-limit-service.
 import { fromStruct } from "../../frontends/envoy/struct.ts";
 import { MAX_UINT32, UNITS } from "../../frontends/envoy/units.ts";
 import type { FrontendContext } from "../../frontends/frontend.ts";
-import { receiveJson } from "../../net/http/receive-json.ts";
+import { receiveJsonOfAnyType } from "../../net/http/receive-json.ts";
 import type { AnsweringRoute } from "../../net/http/router.ts";
 import { AS_OBJECT, REQUEST, RESPONSE } from "./messages.ts";
 
@@ -66,7 +66,7 @@ export function createJsonRoute(
     const { socket, headers } = request;
     try {
       // The examples of envoyproxy/ratelimit call curl without a type.
-      const json = await receiveJson(request, undefined, true);
+      const json = await receiveJsonOfAnyType(request);
       const { value, problems } = parse(schema, normalize(json));
       if (problems[0]) throw new ProblemError("invalid-request", describeProblem(problems[0]));
       const message = Buffer.from(REQUEST.encode(REQUEST.fromObject(value!)).finish());

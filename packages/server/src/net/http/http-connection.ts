@@ -1,4 +1,5 @@
-// Counts the memory of a connection of node:http, and stops its parser when the connection is cut.
+// Puts the connections of node:http under the memory budget. Node does not tell how much memory its parser uses, so
+// each connection feeds the parser itself, estimates the memory from that input, and stops feeding it after a cut.
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -21,8 +22,9 @@ const MAX_PIPELINED = 32;
 const REQUEST_BYTES = 4_096;
 /** Memory of a field of a header, besides its text. */
 const FIELD_BYTES = 128;
-/** With larger buffers of the parser, a connection ends in order. A proxy's clients could grow them until its cut. */
+/** Above this, a connection closes gracefully. Otherwise a proxy's clients could grow its buffers until it is cut. */
 const MAX_PARSER_BYTES = 262_144;
+const MAX_IDLE_PARSERS = 8;
 const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
@@ -37,60 +39,62 @@ export function watchHttp(
   rules: PortRules,
 ): ReadonlyMap<Socket, HttpConnection> {
   const connections = new Map<Socket, HttpConnection>();
+
   // The parser of a closed connection keeps its buffers while it waits for the next one.
-  http.setMaxIdleHTTPParsers(8);
+  http.setMaxIdleHTTPParsers(MAX_IDLE_PARSERS);
   server.timeout = 2 * ARRIVAL_MS;
+
   budget.watch(server, rules, (connection) => {
     const { socket } = connection;
     connections.set(socket, new HttpConnection(connection));
     socket.on("close", () => connections.delete(socket));
   });
+
   const begin = (request: IncomingMessage, response: ServerResponse) => {
     connections.get(request.socket)!.begin(request, response);
   };
   server.prependListener("request", begin);
-  // As node:http does by default, but then without the event "request".
-  server
-    .on("checkExpectation", begin)
-    .on("checkExpectation", (_, response) => response.writeHead(417).end());
+  // A request with an unknown Expect header has no "request" event. It is counted, and rejected as Node would.
+  server.on("checkExpectation", (request, response) => {
+    begin(request, response);
+    response.writeHead(417).end();
+  });
   return connections;
 }
 
-interface PendingResponse {
+/** A request and its response. */
+interface Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Memory of the request, with all pieces of its body so far. */
+  /** Memory of the request, with its body so far. */
   bytes: number;
 }
 
 class HttpConnection implements Protocol {
   readonly #connection: Connection;
-  readonly #update = () => this.#connection.measureMemory();
-  /** Oldest first. Finished ones leave with the next measurement. */
-  readonly #exchanges: PendingResponse[] = [];
-  /** Memory of the input that may belong to an unfinished header, and the last slice's part of it. */
-  #headerBytes = 0;
-  #sliceBytes = 0;
-  /** Bytes that certainly belong to a body, and need no slices. */
-  #bodyBytes = 0;
-  /** The parser keeps a buffer for each place in a header. These are their largest sizes so far, and their memory. */
-  readonly #fieldLengths: number[] = [];
-  #parserBytes = 0;
+  readonly #measure = () => this.#connection.measureMemory();
+  readonly #parserMemory = new ParserMemory();
+  /** Oldest first. */
+  readonly #exchanges: Exchange[] = [];
   /** A client that pipelines would lose the requests behind the last response, so it keeps its connection. */
   #hasPipelined = false;
 
   constructor(connection: Connection) {
-    const { socket } = connection;
     this.#connection = connection;
     connection.protocol = this;
+
+    // The only listener so far is Node's parser. This class takes its place.
+    const { socket } = connection;
     const parse = socket.listeners("data")[0] as (chunk: Buffer) => void;
     socket.off("data", parse).on("data", (chunk: Buffer) => this.#read(chunk, parse));
   }
 
+  /** No single event tells that both sides of an exchange have finished, so each measurement forgets finished ones. */
   get heldBytes(): number {
     const exchanges = this.#exchanges;
-    while (exchanges.length > 0 && !isOpen(exchanges[0]!)) exchanges.shift();
-    let bytes = this.#headerBytes + this.#parserBytes;
+    while (exchanges[0] !== undefined && isFinished(exchanges[0])) exchanges.shift();
+
+    let bytes = this.#parserMemory.headerBytes + this.#parserMemory.bufferBytes;
     for (const exchange of exchanges) bytes += exchange.bytes;
     return bytes;
   }
@@ -98,86 +102,141 @@ class HttpConnection implements Protocol {
   /** Whether a whole request has arrived and waits for its response. */
   get isAnswering(): boolean {
     const last = this.#exchanges.at(-1);
-    return last?.request.complete === true && isOpen(last);
+    return last?.request.complete === true && !isFinished(last);
   }
 
+  /** Call it when the parser has read the header of a request. */
   begin(request: IncomingMessage, response: ServerResponse): void {
-    const connection = this.#connection;
-    const exchange = { request, response, bytes: REQUEST_BYTES + this.#headerBytes };
-    this.#countFields(request.rawHeaders);
-    this.#countFields([request.url!]);
-    this.#headerBytes = this.#sliceBytes;
-    this.#bodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
-    if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) connection.cut();
-    connection.addCost(CALL_COST);
-    this.#hasPipelined ||= response.socket === null;
-    if (connection.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
-    if (connection.mustClose || this.#parserBytes > MAX_PARSER_BYTES) {
-      response.shouldKeepAlive = false;
-      connection.awaitLastAnswer();
-    }
-    response.on("prefinish", this.#update).on("close", this.#update);
-    if (request.headers["transfer-encoding"] !== undefined) this.#countPieces(exchange);
+    const exchange = { request, response, bytes: REQUEST_BYTES + this.#parserMemory.headerBytes };
+    this.#parserMemory.endHeader(request);
+
+    this.#exchanges.push(exchange);
+    if (this.#exchanges.length > MAX_PIPELINED + 1) this.#connection.cut();
+    this.#connection.addCost(CALL_COST);
+    this.#closeAfterIfDue(response);
+
+    response.on("prefinish", this.#measure).on("close", this.#measure);
+    if (request.headers["transfer-encoding"] !== undefined) this.#watchChunkedBody(exchange);
   }
 
-  /** A slice may have many pieces of a body. All pass here, whether the request buffers them or a handler does. */
-  #countPieces(exchange: PendingResponse): void {
+  #closeAfterIfDue(response: ServerResponse): void {
+    const connection = this.#connection;
+
+    // A response has no socket while an earlier one is still being sent.
+    if (response.socket === null) this.#hasPipelined = true;
+    if (connection.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
+
+    if (
+      connection.checkAllowance() === "exceeded" ||
+      this.#parserMemory.bufferBytes > MAX_PARSER_BYTES
+    ) {
+      response.shouldKeepAlive = false;
+      connection.postponeCut();
+    }
+  }
+
+  /** One slice may have many chunks of a body. All pass through `push`, whether Node or a handler buffers them. */
+  #watchChunkedBody(exchange: Exchange): void {
     const { request } = exchange;
     const push = request.push;
-    request.push = (piece: Buffer | null) => {
-      this.#headerBytes = this.#sliceBytes;
-      if (piece === null) this.#countFields(request.rawTrailers);
+    request.push = (chunk: Buffer | null) => {
+      this.#parserMemory.restartHeader();
+      if (chunk === null) this.#parserMemory.growBuffers(request.rawTrailers);
       else exchange.bytes += PIECE_BYTES;
-      return push.call(request, piece);
+      return push.call(request, chunk);
     };
-  }
-
-  #countFields(fields: readonly string[]): void {
-    for (let index = 0; index < fields.length; index += 1) {
-      const { length } = fields[index]!;
-      const before = this.#fieldLengths[index] ?? -1;
-      if (length <= before) continue;
-      this.#fieldLengths[index] = length;
-      this.#parserBytes += 2 * (length - before);
-    }
   }
 
   #read(chunk: Buffer, parse: (chunk: Buffer) => void): void {
     const { socket } = this.#connection;
-    this.#connection.beforeRead(chunk, isPipelined);
-    for (let at = 0; at < chunk.length && socket.writable; ) {
+    this.#connection.beforeRead(chunk, hasSeveralRequests);
+
+    let at = 0;
+    while (at < chunk.length && socket.writable) {
       if (socket.isPaused()) {
         socket.unshift(chunk.subarray(at));
         break;
       }
-      const slice = chunk.subarray(at, at + Math.max(this.#bodyBytes, SLICE_BYTES));
+      const slice = chunk.subarray(at, at + this.#parserMemory.nextSliceLength);
       at += slice.length;
-      this.#sliceBytes = this.#bodyBytes > SLICE_BYTES ? 0 : asHeader(slice);
-      this.#bodyBytes -= slice.length;
-      // A body without a length may end with trailers, so only its pieces show that this is no header.
-      this.#headerBytes = this.#sliceBytes + (this.#bodyBytes > 0 ? 0 : this.#headerBytes);
+
+      this.#parserMemory.addSlice(slice);
       const last = this.#exchanges.at(-1);
       if (last?.request.complete === false) last.bytes += slice.length + PIECE_BYTES;
       parse(slice);
       this.#connection.afterRead(slice.length);
     }
+
     // Input after the last response has a cost too.
     if (!socket.writable) this.#connection.afterRead(chunk.length);
   }
 }
 
-/** Returns the memory that these bytes take if they are a part of a header. The parser keeps a copy. */
-function asHeader(slice: Buffer): number {
+/** Estimates the memory of one parser. Input counts as a header unless it is known to be a body. */
+class ParserMemory {
+  /** Memory of the input that may belong to an unfinished header. */
+  headerBytes = 0;
+  /** Memory of the parser's buffers. It keeps one for each position in a header, and never shrinks it. */
+  bufferBytes = 0;
+  readonly #bufferLengths: number[] = [];
+  /** The latest slice's share of headerBytes. */
+  #sliceHeaderBytes = 0;
+  /** So many of the next bytes certainly belong to a body. Zero or less if none do. */
+  #certainBodyBytes = 0;
+
+  /** A body cannot contain requests, so it needs no small slices. */
+  get nextSliceLength(): number {
+    return Math.max(this.#certainBodyBytes, SLICE_BYTES);
+  }
+
+  /** Call it before the parser gets the slice. */
+  addSlice(slice: Buffer): void {
+    const isAllBody = this.#certainBodyBytes > SLICE_BYTES;
+    this.#sliceHeaderBytes = isAllBody ? 0 : estimateHeaderMemory(slice);
+    this.#certainBodyBytes -= slice.length;
+
+    if (this.#certainBodyBytes > 0) this.restartHeader();
+    else this.headerBytes += this.#sliceHeaderBytes;
+  }
+
+  endHeader(request: IncomingMessage): void {
+    this.growBuffers(request.rawHeaders);
+    this.growBuffers([request.url ?? ""]);
+    this.restartHeader();
+    // The slice that ended the header may have had the start of the body.
+    this.#certainBodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
+  }
+
+  /** Call it when the parser is outside any header. The next header, or trailers, may start in the latest slice. */
+  restartHeader(): void {
+    this.headerBytes = this.#sliceHeaderBytes;
+  }
+
+  growBuffers(fields: readonly string[]): void {
+    for (let index = 0; index < fields.length; index += 1) {
+      const { length } = fields[index]!;
+      // Starting from -1 counts a new buffer even if its field is empty.
+      const growth = length - (this.#bufferLengths[index] ?? -1);
+      if (growth <= 0) continue;
+      this.#bufferLengths[index] = length;
+      this.bufferBytes += 2 * growth;
+    }
+  }
+}
+
+/** The bytes count twice, because the parser keeps a copy. Each line may be a field. */
+function estimateHeaderMemory(slice: Buffer): number {
   let bytes = 2 * slice.length;
-  for (let at = slice.indexOf(LINE_FEED); at !== -1; at = slice.indexOf(LINE_FEED, at + 1))
+  for (let at = slice.indexOf(LINE_FEED); at !== -1; at = slice.indexOf(LINE_FEED, at + 1)) {
     bytes += FIELD_BYTES;
+  }
   return bytes;
 }
 
-function isPipelined(chunk: Buffer): boolean {
+function hasSeveralRequests(chunk: Buffer): boolean {
   return chunk.indexOf("\r\n\r\n") !== chunk.lastIndexOf("\r\n\r\n");
 }
 
-function isOpen({ request, response }: PendingResponse): boolean {
-  return !(request.complete && response.writableFinished);
+function isFinished({ request, response }: Exchange): boolean {
+  return request.complete && response.writableFinished;
 }

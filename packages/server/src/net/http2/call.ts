@@ -1,87 +1,93 @@
-// One call of gRPC on one stream: joins frames to messages, passes them to the handler, and sends its answers.
+// One gRPC call on one HTTP/2 stream. It passes the request's messages to the method's handler, and sends the response.
+//
+// The two directions of a stream end independently (RFC 9113, section 5.1), so each has a state:
+//
+//   request    open -> ended
+//   response   idle -> started -> flushing -> closed      (steps may be skipped)
+//
+// Once the response is closed, so is the stream: an unfinished request is reset.
 
 import type { Socket } from "node:net";
-import { gunzipSync } from "node:zlib";
 import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
-import { ERROR } from "./frames.ts";
+import { ERROR, NO_BYTES } from "./frames.ts";
 import { type HeaderField, literal } from "./hpack.ts";
-import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
+import { isSinglePlainMessage, PREFIX_BYTES, prefixed, UNCOMPRESSED } from "./message-prefix.ts";
 import type { ServerCall, StreamHandler } from "./method.ts";
 import type { RequestHead } from "./request-head.ts";
-import type { Outgoing, Sender } from "./sender.ts";
-import { type CallStatus, encodeTrailers, OK, RESPONSE_HEADERS, STATUS } from "./status.ts";
+import { checkSize, decompress, MessageBuffer, SMALL_MESSAGE_BYTES } from "./request-messages.ts";
+import type { Sender, SendingStream } from "./sender.ts";
+import { STREAM_WINDOW } from "./settings.ts";
+import {
+  type CallStatus,
+  encodeTrailers,
+  OK_TRAILERS,
+  RESPONSE_HEADERS,
+  STATUS,
+} from "./status.ts";
 
-/** The connection of a call. */
+/** The connection, as its calls see it. */
 export interface CallOwner {
-  readonly socket: Socket;
   readonly connection: Connection;
   readonly sender: Sender;
   /** Identifies the caller. Returns the status of the call if that fails. */
   readonly authenticate: (call: ServerCall) => CallStatus | undefined;
-  /** Handlers that still work for calls that are over. */
-  abandoned: number;
-  /** Counts bytes that a call keeps. */
-  hold(bytes: number): void;
-  /** Sends WINDOW_UPDATE if the call needs it. */
-  acknowledge(call: Http2Stream): void;
-  /** Sends RST_STREAM, and cancels the call unless it is over. */
+  /** Adds to the memory of the connection. A negative number frees memory. */
+  readonly addMemory: (bytes: number) => void;
+  /** Adds to the number of unary handlers that still run although their stream has closed. */
+  addAbandonedHandlers(change: 1 | -1): void;
+  /** Sends WINDOW_UPDATE. */
+  updateWindow(id: number, bytes: number): void;
+  /** Sends RST_STREAM, and cancels the call. */
   reset(id: number, code: number): void;
-  /** Sends a PING. `answered` runs when the client has answered it. */
-  ping(answered: () => void): void;
-  /** Removes the call. */
-  over(call: Http2Stream): void;
+  ping(onAck: () => void): void;
+  remove(call: Http2Stream): void;
 }
 
-/** The largest message, compressed or not. */
-const MAX_MESSAGE = 4_194_304;
-/** A compressed message may grow by this factor. Otherwise a small one could occupy the server for long. */
-const MAX_GROWTH = 100;
-const SMALL_MESSAGE = 65_536;
-/** The largest message of a public method, and the largest that is collected before its caller is known. */
-const MAX_PUBLIC_MESSAGE = 4_096;
-const NOTHING: Buffer = Buffer.alloc(0);
-const NOT_GRPC = Buffer.from(
-  "This port serves gRPC: send POST with content-type application/grpc.\n",
-);
-const NOT_GRPC_HEADERS = Buffer.concat([
-  literal(":status", "415"),
-  literal("content-type", "text/plain"),
-]);
-const NOT_GRPC_TRAILERS = encodeTrailers({ code: STATUS.unimplemented, details: "not gRPC" });
+type ResponseState =
+  /** Nothing has been sent. */
+  | "idle"
+  /** The headers have been sent, and messages may follow. */
+  | "started"
+  /** The response is complete, but its end waits for flow control. */
+  | "flushing"
+  /** The trailers have been sent, or the stream was reset. */
+  | "closed";
 
-export class Http2Stream implements ServerCall, Outgoing {
+/** The response to a request that is not gRPC, such as that of a browser. */
+const NOT_GRPC = {
+  headers: Buffer.concat([literal(":status", "415"), literal("content-type", "text/plain")]),
+  body: Buffer.from("This port serves gRPC: send POST with content-type application/grpc.\n"),
+  trailers: encodeTrailers({ code: STATUS.unimplemented, details: "not gRPC" }),
+};
+
+export class Http2Stream implements ServerCall, SendingStream {
   readonly id: number;
   readonly head: RequestHead;
-  window: number;
-  waiting: Buffer[] = [];
-  offset = 0;
-  trailers: Buffer | undefined;
-  /** Whether the client has sent its last frame. */
-  isReceived = false;
-  isOver = false;
-  /** Bytes received since the last WINDOW_UPDATE. */
-  unacknowledged = 0;
-  /** Messages that the handler still works on. */
-  pending = 0;
-  /** Time of the first tick after its start. So the call is at least as old as this. */
-  firstTickMs: number | undefined = undefined;
+  sendWindow: number;
   readonly #owner: CallOwner;
-  #handler: StreamHandler | undefined;
-  /** Runs when no message waits for the client's window. */
-  #onSent: (() => void) | undefined;
-  #isStarted = false;
-  #isRunning = false;
-  #hasHeaders = false;
+
+  #request: "open" | "ended" = "open";
+  #response: ResponseState = "idle";
+
+  /** Set if the method is a streaming one. */
+  #streamHandler: StreamHandler | undefined;
+  /** A unary handler runs until it calls `reply` or `end`, which may be after the stream has closed. */
+  #isUnaryHandlerRunning = false;
+  /** Messages that the stream handler still works on. */
+  #messagesInProgress = 0;
+
+  /** Created on demand, because most requests arrive in one frame. */
+  #messages: MessageBuffer | undefined;
   #bodyBytes = 0;
-  /** Received bytes that are not a whole message yet. */
-  #partial = NOTHING;
-  #length = 0;
+  #bytesSinceWindowUpdate = 0;
+  #onFlushed: (() => void) | undefined;
+  #firstTickMs: number | undefined;
 
   constructor(owner: CallOwner, id: number, head: RequestHead) {
     this.#owner = owner;
     this.id = id;
     this.head = head;
-    this.window = owner.sender.initialWindow;
+    this.sendWindow = owner.sender.initialWindow;
   }
 
   get metadata(): readonly HeaderField[] {
@@ -89,251 +95,285 @@ export class Http2Stream implements ServerCall, Outgoing {
   }
 
   get socket(): Socket {
-    return this.#owner.socket;
+    return this.#owner.connection.socket;
   }
 
   get isStreaming(): boolean {
-    return this.#handler !== undefined;
+    return this.#streamHandler !== undefined;
   }
 
-  /** Whether the call waits for the client: for the rest of the request, or to read the answer. */
-  get isTransferring(): boolean {
-    return this.trailers !== undefined || (!this.isStreaming && !this.#isRunning);
+  get hasRequestEnded(): boolean {
+    return this.#request === "ended";
   }
 
-  /** Receives a part of the body, at first an empty one: then the handler of a streaming call opens. */
-  receive(buffer: Buffer, from: number, end: number): void {
-    if (!this.#isStarted) this.#start();
-    if (!this.#isReading || (from === end && !this.isReceived)) return;
+  get #canSend(): boolean {
+    return this.#response === "idle" || this.#response === "started";
+  }
+
+  /** Input is ignored once it can no longer change the response. */
+  get #wantsInput(): boolean {
+    return this.#canSend && !this.socket.destroyed;
+  }
+
+  // The request
+
+  /** Handles the HEADERS frame that opened the stream. */
+  start(endsRequest: boolean): void {
+    if (endsRequest) this.#request = "ended";
+
+    const { method, rejection, isGrpc, authorization } = this.head;
+    if (rejection !== undefined) {
+      this.end(rejection);
+    } else if (isGrpc && method?.kind === "stream") {
+      // A client may watch the health for long before its first call. Its token keeps the connection from being closed.
+      if (method.isPublic && authorization !== undefined) this.#owner.authenticate(this);
+      this.#streamHandler = method.open(this);
+    }
+
+    if (endsRequest) this.receiveTrailers();
+  }
+
+  /** Handles a DATA frame. `frameBytes` includes the padding, which flow control counts too (section 6.9.1). */
+  receiveData(
+    buffer: Buffer,
+    from: number,
+    end: number,
+    frameBytes: number,
+    endsRequest: boolean,
+  ): void {
+    if (endsRequest) this.#request = "ended";
+    this.#bytesSinceWindowUpdate += frameBytes;
+    this.#updateWindowIfDue();
+
+    if (from < end || endsRequest) this.#readBody(buffer, from, end);
+  }
+
+  /** Handles a HEADERS frame that ends the request. */
+  receiveTrailers(): void {
+    this.#request = "ended";
+    this.#readBody(NO_BYTES, 0, 0);
+  }
+
+  /** The client gets no more window while the handler is busy, which is the backpressure of a streaming call. */
+  #updateWindowIfDue(): void {
+    if (this.hasRequestEnded || this.#response === "closed" || this.#messagesInProgress > 0) return;
+    if (this.#bytesSinceWindowUpdate <= STREAM_WINDOW / 2) return;
+
+    this.#owner.updateWindow(this.id, this.#bytesSinceWindowUpdate);
+    this.#bytesSinceWindowUpdate = 0;
+  }
+
+  #readBody(buffer: Buffer, from: number, end: number): void {
+    if (!this.#wantsInput) return;
+    const { method, isGrpc, contentLength } = this.head;
+    const isLast = this.hasRequestEnded;
+
     this.#bodyBytes += end - from;
-    if (this.isReceived && !this.#isBodyComplete()) return;
-    const { method, notGrpc } = this.head;
-    if (notGrpc) {
-      if (this.isReceived) this.#explainPort();
+    if (isLast && contentLength !== undefined && contentLength !== this.#bodyBytes) {
+      // The request is malformed (section 8.1.1).
+      this.#owner.reset(this.id, ERROR.protocol);
       return;
     }
-    if (this.isReceived && this.#length === 0 && method?.kind === "unary") {
-      // Nearly every call: one frame with one message, which needs no copy.
-      const size = end - from - PREFIX_BYTES;
-      if (size >= 0 && buffer[from] === 0 && buffer.readUInt32BE(from + 1) === size) {
-        this.#isRunning = true;
-        method.handle(buffer.subarray(from + PREFIX_BYTES, end), this);
-        return;
-      }
-    }
-    this.#append(buffer, from, end);
-    this.#readMessages();
-    if (this.isReceived) this.#ended();
-  }
-
-  #start(): void {
-    const { method, rejection, notGrpc } = this.head;
-    this.#isStarted = true;
-    if (rejection !== undefined) this.end(rejection);
-    else if (!notGrpc && method?.kind === "stream") {
-      // A client may watch the health for long before its first call.
-      if (method.isPublic && this.head.authorization !== undefined) this.#owner.authenticate(this);
-      this.#handler = method.open(this);
-    }
-  }
-
-  /** The client has sent its last frame. It may be the headers. */
-  #ended(): void {
-    if (this.#handler !== undefined) this.#handler.ended?.();
-    else if (!this.#isRunning)
-      this.end({ code: STATUS.unimplemented, details: "a unary call must have one message" });
-  }
-
-  send(message: Buffer): void {
-    if (this.isOver || this.trailers !== undefined) return;
-    if (!this.#hasHeaders) this.#owner.sender.block(this.id, RESPONSE_HEADERS, false);
-    this.#hasHeaders = true;
-    this.#owner.sender.data(this, prefixed(message));
-  }
-
-  confirm(received: () => void): void {
-    const earlier = this.#onSent;
-    this.#onSent = () => {
-      earlier?.();
-      this.#owner.ping(() => this.isOver || received());
-    };
-    if (this.waiting.length === 0) this.sent();
-  }
-
-  reply(message: Buffer): void {
-    if (!this.#settle()) return;
-    this.#hasHeaders = true;
-    if (this.#owner.sender.unary(this, message)) this.#finish();
-  }
-
-  end(status?: CallStatus): void {
-    if (!this.#settle() || this.trailers !== undefined) return;
-    this.#endWith(status === undefined ? OK : encodeTrailers(status));
-  }
-
-  /** Ends the call with an error, though its handler may still work. */
-  abort(status: CallStatus): void {
-    if (!this.isOver && this.trailers === undefined) this.#endWith(encodeTrailers(status));
-  }
-
-  /** Ends the call without an answer. */
-  cancel(): void {
-    if (this.isOver) return;
-    this.#owner.sender.drop(this);
-    this.isReceived = true;
-    this.#finish();
-  }
-
-  sent(): void {
-    if (this.trailers !== undefined) this.#finish();
-    this.#onSent?.();
-    this.#onSent = undefined;
-  }
-
-  /** Returns whether the handler may still answer. */
-  #settle(): boolean {
-    if (this.isOver && this.#isRunning) this.#owner.abandoned -= 1;
-    this.#isRunning = false;
-    return !this.isOver;
-  }
-
-  #endWith(trailers: Buffer): void {
-    const { sender } = this.#owner;
-    if (this.#hasHeaders) {
-      if (sender.trailers(this, trailers)) this.#finish();
+    if (!isGrpc) {
+      if (isLast) this.#respondNotGrpc();
       return;
     }
-    sender.block(this.id, Buffer.concat([RESPONSE_HEADERS, trailers]), true);
-    this.#finish();
-  }
 
-  /** Answers a request that is not gRPC, such as that of a browser. */
-  #explainPort(): void {
-    const { sender } = this.#owner;
-    sender.block(this.id, NOT_GRPC_HEADERS, false);
-    sender.data(this, NOT_GRPC);
-    if (sender.trailers(this, NOT_GRPC_TRAILERS)) this.#finish();
-  }
-
-  #finish(): void {
-    if (this.isOver) return;
-    this.isOver = true;
-    if (this.#isRunning) this.#owner.abandoned += 1;
-    this.#keep(NOTHING);
-    // The client need not send the rest.
-    if (!this.isReceived) this.#owner.reset(this.id, ERROR.none);
-    this.#owner.over(this);
-    this.#handler?.closed?.();
-  }
-
-  /** Resets the stream if the body has not the length that its headers state. */
-  #isBodyComplete(): boolean {
-    const { bodyBytes } = this.head;
-    if (bodyBytes === undefined || bodyBytes === this.#bodyBytes) return true;
-    this.#owner.reset(this.id, ERROR.protocol);
-    return false;
-  }
-
-  #append(buffer: Buffer, from: number, end: number): void {
-    const needed = this.#length + end - from;
-    if (needed > this.#partial.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#partial.length * 2));
-      this.#partial.copy(grown, 0, 0, this.#length);
-      this.#keep(grown);
+    // The fast path, for nearly every call: a unary request in a single frame needs no copy.
+    const isWholeBody = isLast && this.#messages === undefined;
+    if (isWholeBody && method?.kind === "unary" && isSinglePlainMessage(buffer, from, end)) {
+      this.#dispatch(buffer.subarray(from + PREFIX_BYTES, end));
+      return;
     }
-    buffer.copy(this.#partial, this.#length, from, end);
-    this.#length = needed;
+
+    this.#messages ??= new MessageBuffer(this.#owner.addMemory);
+    this.#messages.append(buffer, from, end);
+    this.#readMessages(this.#messages);
+    if (isLast) this.#afterLastMessage();
   }
 
-  #keep(partial: Buffer): void {
-    if (partial === this.#partial) return;
-    const more = partial.length - this.#partial.length;
-    this.#partial = partial;
-    this.#owner.hold(more);
-  }
-
-  #readMessages(): void {
-    const bytes = this.#partial;
-    let at = 0;
-    while (this.#isReading && this.#length - at >= PREFIX_BYTES) {
-      const size = bytes.readUInt32BE(at + 1);
-      const rejection = this.#findRejection(bytes[at]!, size);
+  #readMessages(messages: MessageBuffer): void {
+    while (this.#wantsInput && messages.hasPrefix) {
+      const { nextFlag: flag, nextSize: size } = messages;
+      const rejection = checkSize(size, this.head) ?? this.#authenticateIfCostly(flag, size);
       if (rejection !== undefined) {
-        const fallback = rejection.code === STATUS.resourceExhausted && this.head.method?.fallback;
-        if (fallback) this.reply(fallback(rejection.details));
-        else this.end(rejection);
+        this.#rejectMessage(rejection);
         return;
       }
-      const end = at + PREFIX_BYTES + size;
-      if (end > this.#length) break;
-      if (this.#handler === undefined && !(this.isReceived && end === this.#length)) break;
-      const message = this.#inflated(bytes[at]!, bytes.subarray(at + PREFIX_BYTES, end));
-      at = end;
+
+      // The message of a unary call must be its whole body, so it waits for the end of the request.
+      const isReady = this.isStreaming
+        ? messages.hasMessage
+        : this.hasRequestEnded && messages.hasExactlyOneMessage;
+      if (!isReady) break;
+
       this.#owner.connection.addCost(CALL_COST);
-      if (message !== undefined) this.#deliver(message);
+      const decoded = decompress(flag, messages.take(), this.head);
+      if (Buffer.isBuffer(decoded)) this.#dispatch(decoded);
+      else this.end(decoded);
     }
-    if (this.isOver || at === 0) return;
-    bytes.copyWithin(0, at, this.#length);
-    this.#length -= at;
-    if (this.#length === 0) this.#keep(NOTHING);
+    messages.compact();
   }
 
-  get #isReading(): boolean {
-    return !this.isOver && this.trailers === undefined && !this.socket.destroyed;
-  }
+  /** Only a known caller may make the server collect a large message, or decompress one. */
+  #authenticateIfCostly(flag: number, size: number): CallStatus | undefined {
+    const { method } = this.head;
+    const isCheap = flag === UNCOMPRESSED && size <= SMALL_MESSAGE_BYTES;
+    if (isCheap || method?.isPublic) return undefined;
 
-  get #maxBytes(): number {
-    return this.head.method?.isPublic ? MAX_PUBLIC_MESSAGE : MAX_MESSAGE;
-  }
-
-  /** Decides by the prefix of a message whether to collect and decompress it. */
-  #findRejection(flag: number, size: number): CallStatus | undefined {
-    if (size > this.#maxBytes) {
-      const details = `a message must have at most ${this.#maxBytes} bytes, got ${size}`;
-      return { code: STATUS.resourceExhausted, details };
-    }
-    const isCheap = this.head.method?.isPublic || (flag === 0 && size <= MAX_PUBLIC_MESSAGE);
-    const rejection = isCheap ? undefined : this.#owner.authenticate(this);
-    if (rejection !== undefined) this.head.method?.rejected?.(rejection.details);
+    const rejection = this.#owner.authenticate(this);
+    if (rejection !== undefined) method?.rejected?.(rejection.details);
     return rejection;
   }
 
-  #deliver(message: Buffer): void {
+  #rejectMessage(status: CallStatus): void {
+    const fallback = this.head.method?.fallback;
+    if (fallback !== undefined && status.code === STATUS.resourceExhausted) {
+      this.reply(fallback(status.details));
+    } else {
+      this.end(status);
+    }
+  }
+
+  #dispatch(message: Buffer): void {
     const { method } = this.head;
     if (method?.kind === "unary") {
-      this.#isRunning = true;
+      this.#isUnaryHandlerRunning = true;
       method.handle(message, this);
       return;
     }
-    const handled = this.#handler?.message(message);
-    if (handled === undefined) return;
-    const bytes = message.length + PIECE_BYTES;
-    this.pending += 1;
-    this.#owner.hold(bytes);
-    void handled.then(() => {
-      this.pending -= 1;
-      this.#owner.hold(-bytes);
-      this.#owner.acknowledge(this);
+
+    const handled = this.#streamHandler?.message(message);
+    if (handled !== undefined) this.#trackInProgress(handled, message.length + PIECE_BYTES);
+  }
+
+  #trackInProgress(handled: Promise<void>, bytes: number): void {
+    this.#messagesInProgress += 1;
+    this.#owner.addMemory(bytes);
+    handled.then(() => {
+      this.#messagesInProgress -= 1;
+      this.#owner.addMemory(-bytes);
+      this.#updateWindowIfDue();
     });
   }
 
-  /** Returns the message, decompressed if necessary. Ends the call if that fails. */
-  #inflated(flag: number, message: Buffer): Buffer | undefined {
-    if (flag === 0) return message;
-    if (flag !== 1 || !this.head.gzip) {
-      this.end({
-        code: STATUS.internal,
-        details: "a compressed message needs grpc-encoding: gzip",
+  #afterLastMessage(): void {
+    if (this.#streamHandler !== undefined) {
+      this.#streamHandler.ended?.();
+    } else if (!this.#isUnaryHandlerRunning) {
+      // This does nothing if the handler has replied already.
+      this.end({ code: STATUS.unimplemented, details: "a unary call must have one message" });
+    }
+  }
+
+  // The response. ServerCall documents the handler's methods.
+
+  send(message: Buffer): void {
+    if (!this.#canSend) return;
+
+    const { sender } = this.#owner;
+    if (this.#response === "idle") sender.sendHeaders(this, RESPONSE_HEADERS);
+    this.#response = "started";
+    sender.sendData(this, prefixed(message));
+  }
+
+  confirm(received: () => void): void {
+    const earlier = this.#onFlushed;
+    this.#onFlushed = () => {
+      earlier?.();
+      this.#owner.ping(() => {
+        if (this.#response !== "closed") received();
       });
-      return undefined;
+    };
+    if (!this.#owner.sender.hasBacklog(this)) this.flushed();
+  }
+
+  reply(message: Buffer): void {
+    this.#markHandlerDone();
+    if (!this.#canSend) return;
+
+    this.#owner.sender.sendUnaryResponse(this, message);
+    this.#closeWhenFlushed();
+  }
+
+  end(status?: CallStatus): void {
+    this.#markHandlerDone();
+    if (this.#canSend)
+      this.#sendTrailers(status === undefined ? OK_TRAILERS : encodeTrailers(status));
+  }
+
+  /** Ends the call with an error, although its handler may still run. */
+  abort(status: CallStatus): void {
+    if (this.#canSend) this.#sendTrailers(encodeTrailers(status));
+  }
+
+  #markHandlerDone(): void {
+    if (this.#isUnaryHandlerRunning && this.#response === "closed")
+      this.#owner.addAbandonedHandlers(-1);
+    this.#isUnaryHandlerRunning = false;
+  }
+
+  #sendTrailers(trailers: Buffer): void {
+    // Without messages, headers and trailers share a frame. gRPC calls that Trailers-Only.
+    const block =
+      this.#response === "idle" ? Buffer.concat([RESPONSE_HEADERS, trailers]) : trailers;
+    this.#owner.sender.sendTrailers(this, block);
+    this.#closeWhenFlushed();
+  }
+
+  #respondNotGrpc(): void {
+    const { sender } = this.#owner;
+    sender.sendHeaders(this, NOT_GRPC.headers);
+    sender.sendData(this, NOT_GRPC.body);
+    sender.sendTrailers(this, NOT_GRPC.trailers);
+    this.#closeWhenFlushed();
+  }
+
+  // The end of the stream
+
+  /** Enforces the call's deadline, and gives the client `graceMs` to send its request and to read the response. */
+  checkTimeouts(nowMs: number, graceMs: number): void {
+    // The age counts from the first check, so that starting a call does not read the clock.
+    this.#firstTickMs ??= nowMs;
+    const ageMs = nowMs - this.#firstTickMs;
+    const hasHandler = this.isStreaming || this.#isUnaryHandlerRunning;
+    const waitsForClient = this.#response === "flushing" || !hasHandler;
+
+    if (ageMs >= this.head.timeoutMs) {
+      this.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
+    } else if (waitsForClient && ageMs >= graceMs) {
+      this.#owner.reset(this.id, ERROR.cancel);
     }
-    const grown = SMALL_MESSAGE + MAX_GROWTH * message.length;
-    try {
-      return gunzipSync(message, { maxOutputLength: Math.min(this.#maxBytes, grown) });
-    } catch {
-      const details = "the message is not valid gzip, or too large without compression";
-      this.end({ code: STATUS.invalidArgument, details });
-      return undefined;
-    }
+  }
+
+  /** Closes both directions without sending anything, after RST_STREAM or the end of the connection. */
+  cancel(): void {
+    if (this.#response === "closed") return;
+
+    this.#owner.sender.dropBacklog(this);
+    this.#request = "ended";
+    this.#close();
+  }
+
+  flushed(): void {
+    if (this.#response === "flushing") this.#close();
+    this.#onFlushed?.();
+    this.#onFlushed = undefined;
+  }
+
+  #closeWhenFlushed(): void {
+    if (this.#owner.sender.hasBacklog(this)) this.#response = "flushing";
+    else this.#close();
+  }
+
+  #close(): void {
+    this.#response = "closed";
+    if (this.#isUnaryHandlerRunning) this.#owner.addAbandonedHandlers(1);
+    this.#messages?.release();
+
+    // After a complete response, NO_ERROR asks the client to stop sending its request (section 8.1).
+    if (!this.hasRequestEnded) this.#owner.reset(this.id, ERROR.none);
+    this.#owner.remove(this);
+    this.#streamHandler?.closed?.();
   }
 }

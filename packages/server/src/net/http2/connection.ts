@@ -1,26 +1,46 @@
 // The life of one HTTP/2 connection: its settings, its timeouts and its end. It hands each frame to its receiver.
+//
+// A graceful close sends GOAWAY twice, so that no call is lost (RFC 9113, section 6.8). The first asks the client to
+// use another connection. After a round trip, the second names the last stream that gets a response.
 
 import type { Socket } from "node:net";
 import type { TickTimers } from "tidegate-control/base";
 import { ARRIVAL_MS, type Connection, type Protocol } from "../connection.ts";
-import type { Http2Stream } from "./call.ts";
 import { ControlFrames, checkControlFrame } from "./control-frames.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
-import { ERROR, FLAG, FRAME, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
+import {
+  CONNECTION_ID,
+  ERROR,
+  FLAG,
+  FRAME,
+  Http2Error,
+  hasFlag,
+  MAX_STREAM_ID,
+  NO_BYTES,
+  protocolError,
+} from "./frames.ts";
 import { FrameOutput } from "./output.ts";
 import { CONNECTION_WINDOW, INITIAL_SETTINGS, readInitialWindow } from "./settings.ts";
 import { STATUS } from "./status.ts";
 import { type StreamHandlers, Streams } from "./streams.ts";
 
-/** In a shutdown, the client has this long to send its requests and to read the answers. */
-const LEAVE_MS = 1_000;
-/** Streams outlast the age of their connection by this factor, because Envoy takes seconds to replace one. */
+/** In a shutdown, the client has this long to send its requests and to read the responses. */
+const SHUTDOWN_GRACE_MS = 1_000;
+/** Streaming calls may outlast the maximum age of a connection by this factor: Envoy takes seconds to replace one. */
 const STREAM_AGE_FACTOR = 60;
 
-/** The parts that all connections of a server share. */
+/** The dependencies that all connections of a server share. */
 export interface Shared extends StreamHandlers {
   readonly timers: TickTimers;
 }
+
+type State =
+  | "open"
+  /** The first GOAWAY is sent. New calls are still accepted, because the client may not have received it yet. */
+  | "announced"
+  /** The second GOAWAY is sent. The connection ends after its last call. */
+  | "draining"
+  | "ended";
 
 export class Http2Connection implements Protocol {
   readonly #socket: Socket;
@@ -29,35 +49,39 @@ export class Http2Connection implements Protocol {
   readonly #reader: FrameReader;
   readonly #control: ControlFrames;
   readonly #streams: Streams;
-  readonly #bornMs: number;
-  #announcedMs: number | undefined;
+  readonly #openedMs: number;
+
+  #state: State = "open";
+  /** A connection that closes only for its age keeps its streaming calls, and is more patient with its client. */
   #isShuttingDown = false;
-  #fullSinceMs: number | undefined;
-  #hasSettings = false;
-  /** "announced": new calls are still accepted, because the client may not have received GOAWAY yet. */
-  #state: "open" | "announced" | "leaving" | "ended" = "open";
+  #hasClientSettings = false;
+  /** The first tick in the state "announced". */
+  #announcedMs: number | undefined;
+  /** The first tick since which the client has been reading too slowly. */
+  #outputFullSinceMs: number | undefined;
 
   constructor(connection: Connection, shared: Shared) {
     const { socket } = connection;
     this.#socket = socket;
     this.#connection = connection;
-    this.#bornMs = shared.timers.now();
+    this.#openedMs = shared.timers.now();
     this.#output = new FrameOutput(connection, shared.timers);
     this.#control = new ControlFrames(this.#output);
     this.#streams = new Streams(connection, this.#output, this.#control, shared);
-    this.#reader = new FrameReader(this.#receive);
+    this.#reader = new FrameReader(this.#receiveFrame);
     connection.protocol = this;
+
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("drain", () => {
       this.#output.drained();
-      this.#streams.sender.continue();
+      this.#streams.sender.resumeAll();
     });
-    // "close" follows.
+    // An error needs no handling, because "close" follows it.
     socket.on("error", () => undefined);
     socket.on("close", () => this.release());
-    this.#output.frame(FRAME.settings, 0, 0, INITIAL_SETTINGS.length);
-    this.#output.bytes(INITIAL_SETTINGS);
-    this.#control.updateWindow(0, CONNECTION_WINDOW);
+
+    this.#output.writeFrame(FRAME.settings, 0, CONNECTION_ID, INITIAL_SETTINGS);
+    this.#control.updateWindow(CONNECTION_ID, CONNECTION_WINDOW);
   }
 
   get heldBytes(): number {
@@ -70,117 +94,135 @@ export class Http2Connection implements Protocol {
     for (const call of this.#streams.calls.values()) call.cancel();
   }
 
-  /** Lets calls in flight finish, and ends streams. No call is lost: GOAWAY names the last one that is answered. */
+  /** Closes gracefully: unary calls in flight finish, and streaming calls end with UNAVAILABLE. */
   shutDown(): void {
     if (this.#isShuttingDown || this.#state === "ended") return;
     this.#isShuttingDown = true;
-    this.#announce();
+    this.#announceClose();
+
     for (const call of this.#streams.calls.values()) {
-      if (call.isStreaming)
-        call.abort({
-          code: STATUS.unavailable,
-          details: "the connection is closing; connect again",
-        });
+      if (!call.isStreaming) continue;
+      call.abort({ code: STATUS.unavailable, details: "the connection is closing; connect again" });
     }
-    if (!this.#reader.hasPreface) this.#leave();
+    // A client that has not begun HTTP/2 has no calls in flight, so there is no round trip to wait for.
+    if (!this.#reader.hasPreface) this.#drain();
   }
 
-  /** Checks all times. Call it every second. */
+  /** Enforces all timeouts. Call it every second. */
   tick(nowMs: number): void {
     this.#control.startSecond();
-    if (this.#state === "ended") this.#socket.destroy();
-    if (this.#state === "announced") {
-      this.#announcedMs ??= nowMs;
-      if (nowMs - this.#announcedMs >= this.#graceMs) this.#leave();
-    }
-    if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.#socket.destroy();
-    this.#fullSinceMs = this.#output.isFull ? (this.#fullSinceMs ?? nowMs) : undefined;
-    if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.#socket.destroy();
-    for (const call of this.#streams.calls.values()) this.#checkTime(call, nowMs);
+    this.#checkCloseTimeout(nowMs);
+    this.#destroyIfStalled(nowMs);
+
+    for (const call of this.#streams.calls.values()) call.checkTimeouts(nowMs, this.#graceMs);
     if (this.#streams.calls.size === 0) this.#output.release();
-    const { isOld, maxAgeMs, mustClose } = this.#connection;
-    if (mustClose || nowMs - this.#bornMs > STREAM_AGE_FACTOR * maxAgeMs) this.shutDown();
-    else if (isOld) this.#announce();
+
+    const { isOld, maxAgeMs } = this.#connection;
+    const isTooOldForStreams = nowMs - this.#openedMs > STREAM_AGE_FACTOR * maxAgeMs;
+    if (this.#connection.checkAllowance() === "exceeded" || isTooOldForStreams) this.shutDown();
+    else if (isOld) this.#announceClose();
   }
 
   /** How long the connection waits for its client. */
   get #graceMs(): number {
-    return this.#isShuttingDown ? LEAVE_MS : ARRIVAL_MS;
+    return this.#isShuttingDown ? SHUTDOWN_GRACE_MS : ARRIVAL_MS;
   }
 
-  #checkTime(call: Http2Stream, nowMs: number): void {
-    call.firstTickMs ??= nowMs;
-    const ageMs = nowMs - call.firstTickMs;
-    if (ageMs >= call.head.timeoutMs)
-      call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
-    else if (call.isTransferring && ageMs >= this.#graceMs)
-      this.#streams.reset(call.id, ERROR.cancel);
+  /** Continues a close if the client does not acknowledge the ping, or does not close its side. */
+  #checkCloseTimeout(nowMs: number): void {
+    if (this.#state === "ended") {
+      this.#socket.destroy();
+    } else if (this.#state === "announced") {
+      this.#announcedMs ??= nowMs;
+      if (nowMs - this.#announcedMs >= this.#graceMs) this.#drain();
+    }
+  }
+
+  /** Drops a client that never starts HTTP/2, or has stopped reading. */
+  #destroyIfStalled(nowMs: number): void {
+    if (!this.#reader.hasPreface && nowMs - this.#openedMs > ARRIVAL_MS) this.#socket.destroy();
+
+    if (this.#output.isFull) {
+      this.#outputFullSinceMs ??= nowMs;
+      if (nowMs - this.#outputFullSinceMs > ARRIVAL_MS) this.#socket.destroy();
+    } else {
+      this.#outputFullSinceMs = undefined;
+    }
   }
 
   #read(chunk: Buffer): void {
     if (this.#socket.destroyed) return;
     try {
       this.#reader.read(chunk);
-      if (this.#connection.mustClose) this.shutDown();
+      if (this.#connection.checkAllowance() === "exceeded") this.shutDown();
     } catch (error) {
       if (!(error instanceof Http2Error)) throw error;
       if (this.#state === "ended") return;
+
+      // A connection error (section 5.4.1).
       this.#control.goAway(this.#streams.lastId, error.code, error.message);
       this.#end();
     }
   }
 
-  readonly #receive: FrameSink = (type, flags, id, buffer, from, end) => {
+  readonly #receiveFrame: FrameSink = (type, flags, id, buffer, from, end) => {
     if (this.#state === "ended" || this.#socket.destroyed) return;
-    if (!this.#hasSettings && type !== FRAME.settings)
+    if (!this.#hasClientSettings && type !== FRAME.settings) {
       throw protocolError("SETTINGS must come first");
+    }
+
     if (type === FRAME.data) this.#streams.receiveData(flags, id, buffer, from, end);
     else if (type === FRAME.headers) this.#streams.receiveHeaders(flags, id, buffer, from, end);
     else if (type === FRAME.windowUpdate) this.#streams.receiveWindowUpdate(id, buffer, from, end);
-    else this.#receiveControl(type, flags, id, buffer.subarray(from, end));
+    else this.#receiveControlFrame(type, flags, id, buffer.subarray(from, end));
   };
 
-  #receiveControl(type: number, flags: number, id: number, payload: Buffer): void {
-    this.#control.count();
+  #receiveControlFrame(type: number, flags: number, id: number, payload: Buffer): void {
+    this.#control.countOverheadFrame();
+    // Frames of unknown types must be ignored (section 4.1).
     if (type > FRAME.continuation) return;
     checkControlFrame(type, id, payload);
-    const isAck = (flags & FLAG.ack) !== 0;
-    if (type === FRAME.reset) this.#streams.receiveReset(id);
-    else if (type === FRAME.settings) this.#settings(payload, isAck);
-    else if (type === FRAME.ping) this.#control.receivePing(payload, isAck);
-  }
 
-  #settings(payload: Buffer, isAck: boolean): void {
-    if (isAck && payload.length > 0)
-      throw new Http2Error(ERROR.frameSize, "an acknowledgement of SETTINGS must be empty");
-    if (isAck) return;
-    this.#hasSettings = true;
-    const { sender } = this.#streams;
-    const window = readInitialWindow(payload) ?? sender.initialWindow;
-    const more = window - sender.initialWindow;
-    sender.initialWindow = window;
-    for (const call of this.#streams.calls.values()) {
-      call.window += more;
-      if (call.window > MAX_WINDOW)
-        throw new Http2Error(ERROR.flowControl, "a window is too large");
+    // PRIORITY and the client's GOAWAY need no action.
+    const isAck = hasFlag(flags, FLAG.ack);
+    if (type === FRAME.reset) {
+      this.#streams.receiveReset(id);
+    } else if (type === FRAME.ping) {
+      if (isAck) this.#control.receivePingAck();
+      else this.#control.acknowledgePing(payload);
+    } else if (type === FRAME.settings) {
+      if (isAck) checkSettingsAck(payload);
+      else this.#applySettings(payload);
     }
-    this.#output.frame(FRAME.settings, FLAG.ack, 0, 0);
-    if (more > 0) sender.continue();
   }
 
-  /** Asks the client to send new calls on another connection. Open calls and streams go on. */
-  #announce(): void {
+  #applySettings(payload: Buffer): void {
+    this.#hasClientSettings = true;
+    const { sender } = this.#streams;
+    const previousWindow = sender.initialWindow;
+    const window = readInitialWindow(payload) ?? previousWindow;
+
+    this.#streams.setInitialWindow(window);
+    this.#output.writeFrame(FRAME.settings, FLAG.ack, CONNECTION_ID, NO_BYTES);
+    if (window > previousWindow) sender.resumeAll();
+  }
+
+  #announceClose(): void {
     if (this.#state !== "open") return;
+
     this.#state = "announced";
-    this.#control.goAway(MAX_WINDOW, ERROR.none, "");
-    this.#control.ping(() => this.#state === "announced" && this.#leave());
+    this.#control.goAway(MAX_STREAM_ID, ERROR.none, "");
+    this.#control.ping(() => {
+      if (this.#state === "announced") this.#drain();
+    });
   }
 
-  /** Accepts no more calls. The connection ends after the last one. */
-  #leave(): void {
-    this.#state = "leaving";
+  #drain(): void {
+    this.#state = "draining";
     this.#control.goAway(this.#streams.lastId, ERROR.none, "");
-    this.#streams.close(() => this.#state === "leaving" && this.#end());
+    this.#streams.stopAccepting(() => {
+      if (this.#state === "draining") this.#end();
+    });
   }
 
   #end(): void {
@@ -188,4 +230,9 @@ export class Http2Connection implements Protocol {
     this.#output.flush();
     this.#socket.end();
   }
+}
+
+function checkSettingsAck(payload: Buffer): void {
+  if (payload.length > 0)
+    throw new Http2Error(ERROR.frameSize, "an acknowledgement of SETTINGS must be empty");
 }

@@ -1,4 +1,5 @@
-// Decodes the headers of requests. Most clients repeat them byte for byte, and then the last result is returned.
+// Decodes and checks the header blocks of one connection. Most clients repeat a block byte for byte, so the last few
+// results are cached.
 
 import { HeaderDecoder, type HeaderField } from "./hpack.ts";
 import type { Methods } from "./method.ts";
@@ -7,13 +8,13 @@ import { STATUS } from "./status.ts";
 
 interface CachedHead {
   readonly block: Uint8Array;
-  /** The state of the decoder's table in which the block has this meaning. */
+  /** A block refers to HPACK's dynamic table, so the entry is valid only for this version of the table. */
   readonly version: number;
   readonly head: RequestHead;
 }
 
-const ENTRIES = 4;
-const MAX_BLOCK = 1_024;
+const MAX_ENTRIES = 4;
+const MAX_CACHED_BLOCK_BYTES = 1_024;
 /** The default limit of most gRPC servers is 8 or 16 KB. */
 export const MAX_HEADER_BYTES = 16_384;
 
@@ -23,8 +24,9 @@ const TOO_LARGE: RequestHead = {
   method: undefined,
   authorization: undefined,
   timeoutMs: Number.POSITIVE_INFINITY,
-  gzip: false,
-  bodyBytes: undefined,
+  usesGzip: false,
+  contentLength: undefined,
+  isGrpc: true,
   rejection: {
     code: STATUS.resourceExhausted,
     details: `the headers must have at most ${MAX_HEADER_BYTES} bytes`,
@@ -34,8 +36,9 @@ const TOO_LARGE: RequestHead = {
 export class HeadCache {
   readonly #decoder = new HeaderDecoder();
   readonly #methods: Methods;
+  /** A ring: a new entry replaces the oldest. */
   readonly #entries: CachedHead[] = [];
-  #next = 0;
+  #nextSlot = 0;
 
   constructor(methods: Methods) {
     this.#methods = methods;
@@ -52,23 +55,24 @@ export class HeadCache {
   read(buffer: Buffer, from: number, end: number): RequestHead | undefined {
     const { version } = this.#decoder;
     for (const entry of this.#entries) {
-      if (entry.version === version && isEqual(entry.block, buffer, from, end)) return entry.head;
+      if (entry.version === version && isSameBlock(entry.block, buffer, from, end))
+        return entry.head;
     }
-    const fields = this.#decoder.decode(buffer, from, end, MAX_HEADER_BYTES);
+
+    const fields = this.readFields(buffer, from, end);
     const head = fields === undefined ? TOO_LARGE : readHead(fields, this.#methods);
+
     // A block that changes the table means something else the next time.
-    if (head !== undefined && this.#decoder.version === version && end - from <= MAX_BLOCK) {
-      this.#entries[this.#next] = {
-        block: new Uint8Array(buffer.subarray(from, end)),
-        version,
-        head,
-      };
-      this.#next = (this.#next + 1) % ENTRIES;
+    const isCacheable = this.#decoder.version === version && end - from <= MAX_CACHED_BLOCK_BYTES;
+    if (head !== undefined && isCacheable) {
+      const block = new Uint8Array(buffer.subarray(from, end));
+      this.#entries[this.#nextSlot] = { block, version, head };
+      this.#nextSlot = (this.#nextSlot + 1) % MAX_ENTRIES;
     }
     return head;
   }
 
-  /** Decodes fields that are not the head of a request. */
+  /** Decodes a block without the cache, as for trailers. Returns undefined if its fields are too large. */
   readFields(buffer: Buffer, from: number, end: number): readonly HeaderField[] | undefined {
     return this.#decoder.decode(buffer, from, end, MAX_HEADER_BYTES);
   }
@@ -78,7 +82,7 @@ export class HeadCache {
  * Faster than Buffer.compare for blocks of some ten bytes, which are the usual ones. It takes constant time: a block
  * may contain a token, and the callers behind a proxy share a connection.
  */
-function isEqual(block: Uint8Array, buffer: Buffer, from: number, end: number): boolean {
+function isSameBlock(block: Uint8Array, buffer: Buffer, from: number, end: number): boolean {
   if (block.length !== end - from) return false;
   let difference = 0;
   for (let index = 0; index < block.length; index += 1) {

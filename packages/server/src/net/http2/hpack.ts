@@ -1,13 +1,13 @@
 // Decodes header blocks (HPACK, RFC 7541). Encoding needs no state: `literal` writes a field that no table stores.
 
-import { ERROR, Http2Error } from "./frames.ts";
+import { ERROR, Http2Error, NO_BYTES } from "./frames.ts";
 import { decodeHuffman } from "./huffman.ts";
 
 /** A name and a value, with a character for each byte. */
 export type HeaderField = readonly [name: string, value: string];
 
-/** RFC 7541, appendix A. */
-const STATIC: readonly HeaderField[] = `
+/** Appendix A. Entries are separated by ";", and a space separates a name from its value. */
+const STATIC_TABLE: readonly HeaderField[] = `
   :authority; :method GET; :method POST; :path /; :path /index.html; :scheme http; :scheme https; :status 200;
   :status 204; :status 206; :status 304; :status 400; :status 404; :status 500; accept-charset;
   accept-encoding gzip, deflate; accept-language; accept-ranges; accept; access-control-allow-origin; age; allow;
@@ -24,137 +24,187 @@ const STATIC: readonly HeaderField[] = `
   });
 
 /** The size of the dynamic table that a client may use. It is the default of HTTP/2. */
-const TABLE_BYTES = 4_096;
-/** The size of a field is that of its name and value, and this. */
-const FIELD_BYTES = 32;
+const MAX_TABLE_BYTES = 4_096;
+/** A field counts as its name, its value and this overhead (section 4.1). */
+const FIELD_OVERHEAD_BYTES = 32;
 
-const NOTHING = Buffer.alloc(0);
+/** The first byte of a field tells its representation by its highest set bit (section 6). */
+const INDEXED = 0x80;
+const LITERAL_TO_STORE = 0x40;
+const TABLE_SIZE_UPDATE = 0x20;
+/** The first byte of a string has this bit if the string is in Huffman's code (section 5.2). */
+const HUFFMAN = 0x80;
 
-const sizeOf = ([name, value]: HeaderField) => name.length + value.length + FIELD_BYTES;
+/** An integer starts in the low bits of a byte (section 5.1). These are the masks for 4 to 7 such bits. */
+const LOW_4 = 0x0f;
+const LOW_5 = 0x1f;
+const LOW_6 = 0x3f;
+const LOW_7 = 0x7f;
+/** If it does not fit, each further byte adds seven bits, and has this bit unless it is the last. */
+const CONTINUES = 0x80;
+/** Four further bytes are enough for any valid block. */
+const MAX_SHIFT = 21;
+
+const sizeOf = ([name, value]: HeaderField) => name.length + value.length + FIELD_OVERHEAD_BYTES;
 
 const invalid = (reason: string) => new Http2Error(ERROR.compression, `header block: ${reason}`);
 
-/** Encodes a field, without the tables and without Huffman's code. Both parts must be Latin-1. */
+/** Encodes a field, without the tables and without Huffman's code. Name and value must be Latin-1. */
 export function literal(name: string, value: string): Buffer {
   return Buffer.concat([Buffer.from([0]), encodeString(name), encodeString(value)]);
 }
 
 function encodeString(text: string): Buffer {
-  const length = [Math.min(text.length, 0x7f)];
-  if (text.length >= 0x7f) {
-    let rest = text.length - 0x7f;
-    for (; rest >= 0x80; rest >>>= 7) length.push((rest & 0x7f) | 0x80);
-    length.push(rest);
+  return Buffer.concat([encodeLength(text.length), Buffer.from(text, "latin1")]);
+}
+
+function encodeLength(length: number): Buffer {
+  if (length < LOW_7) return Buffer.from([length]);
+
+  const bytes = [LOW_7];
+  let rest = length - LOW_7;
+  while (rest > LOW_7) {
+    bytes.push((rest & LOW_7) | CONTINUES);
+    rest >>>= 7;
   }
-  return Buffer.concat([Buffer.from(length), Buffer.from(text, "latin1")]);
+  return Buffer.from([...bytes, rest]);
+}
+
+/** The static table, and the dynamic table of one connection. They share one range of indexes (section 2.3). */
+class HeaderTable {
+  version = 0;
+  bytes = 0;
+  #maxBytes = MAX_TABLE_BYTES;
+  /** The dynamic table, newest last. */
+  readonly #fields: HeaderField[] = [];
+
+  /** Indexes start at 1. After the static table, they continue with the newest dynamic field. */
+  lookUp(index: number): HeaderField {
+    const dynamicIndex = index - STATIC_TABLE.length;
+    const field =
+      dynamicIndex > 0 ? this.#fields[this.#fields.length - dynamicIndex] : STATIC_TABLE[index - 1];
+    if (field === undefined) throw invalid(`no field has the index ${index}`);
+    return field;
+  }
+
+  add(field: HeaderField): void {
+    this.version += 1;
+    this.#fields.push(field);
+    this.bytes += sizeOf(field);
+    this.#evict();
+  }
+
+  resize(maxBytes: number): void {
+    if (maxBytes > MAX_TABLE_BYTES) throw invalid(`a table of ${maxBytes} bytes is too large`);
+    this.version += 1;
+    this.#maxBytes = maxBytes;
+    this.#evict();
+  }
+
+  #evict(): void {
+    while (this.bytes > this.#maxBytes) {
+      const oldest = this.#fields.shift()!;
+      this.bytes -= sizeOf(oldest);
+    }
+  }
 }
 
 /** The decoder of one connection. */
 export class HeaderDecoder {
-  /** Changes whenever the dynamic table does: until then, equal blocks have equal fields. */
-  version = 0;
-  /** Newest last. */
-  #table: HeaderField[] = [];
-  #tableBytes = 0;
-  #maxBytes = TABLE_BYTES;
-  #block: Buffer = NOTHING;
+  readonly #table = new HeaderTable();
+  /** The cursor in the block that is being decoded. It is kept here so that a block needs no reader object. */
+  #block = NO_BYTES;
   #at = 0;
   #end = 0;
 
+  /** Changes whenever the dynamic table does. Until then, equal blocks have equal fields. */
+  get version(): number {
+    return this.#table.version;
+  }
+
   /** The objects of a short field take four times its size in the table. */
   get heldBytes(): number {
-    return 4 * this.#tableBytes;
+    return 4 * this.#table.bytes;
   }
 
   /**
-   * Decodes one block. Fields beyond `maxBytes` in total are left out, and `undefined` is returned for the list: the
-   * tables stay right, so the connection can continue.
+   * Decodes one block. Returns undefined if its fields exceed `maxBytes`. Such a block is still read to its end, so
+   * that the table stays right and the connection can continue.
    * @throws Http2Error if the block is invalid. The connection must end then.
    */
   decode(block: Buffer, from: number, end: number, maxBytes: number): HeaderField[] | undefined {
     this.#block = block;
     this.#at = from;
     this.#end = end;
+
     const fields: HeaderField[] = [];
     let bytes = 0;
     while (this.#at < end) {
-      const first = block[this.#at]!;
-      if ((first & 0xe0) === 0x20) {
+      const firstByte = this.#peekByte();
+      if (firstByte >= TABLE_SIZE_UPDATE && firstByte < LITERAL_TO_STORE) {
         if (bytes > 0) throw invalid("a size update must come first");
-        this.#resize(this.#integer(0x1f));
-        continue;
+        this.#table.resize(this.#readInteger(LOW_5));
+      } else {
+        const field = this.#readField(firstByte);
+        bytes += sizeOf(field);
+        if (bytes <= maxBytes) fields.push(field);
       }
-      const field = first >= 0x80 ? this.#lookUp(this.#integer(0x7f)) : this.#literal(first);
-      bytes += sizeOf(field);
-      if (bytes <= maxBytes) fields.push(field);
     }
-    // The block is a part of a whole packet.
-    this.#block = NOTHING;
+
+    // The reference would keep the socket's whole chunk alive.
+    this.#block = NO_BYTES;
     return bytes <= maxBytes ? fields : undefined;
   }
 
-  #literal(first: number): HeaderField {
-    const isStored = first >= 0x40;
-    const index = this.#integer(isStored ? 0x3f : 0x0f);
-    const name = index === 0 ? this.#string() : this.#lookUp(index)[0];
-    const field: HeaderField = [name, this.#string()];
-    if (isStored) this.#store(field);
+  #readField(firstByte: number): HeaderField {
+    if (firstByte >= INDEXED) return this.#table.lookUp(this.#readInteger(LOW_7));
+    if (firstByte < LITERAL_TO_STORE) return this.#readLiteral(LOW_4);
+
+    const field = this.#readLiteral(LOW_6);
+    this.#table.add(field);
     return field;
   }
 
-  #lookUp(index: number): HeaderField {
-    const table = this.#table;
-    const field =
-      index <= STATIC.length ? STATIC[index - 1] : table[table.length - (index - STATIC.length)];
-    if (field === undefined) throw invalid(`no field has the index ${index}`);
-    return field;
+  /** A literal starts with the index of its name, or with 0 if the name follows as a string (section 6.2). */
+  #readLiteral(indexMask: number): HeaderField {
+    const index = this.#readInteger(indexMask);
+    const name = index === 0 ? this.#readString() : this.#table.lookUp(index)[0];
+    return [name, this.#readString()];
   }
 
-  #store(field: HeaderField): void {
-    this.version += 1;
-    this.#table.push(field);
-    this.#tableBytes += sizeOf(field);
-    this.#evict();
-  }
-
-  #resize(bytes: number): void {
-    if (bytes > TABLE_BYTES) throw invalid(`a table of ${bytes} bytes is too large`);
-    this.version += 1;
-    this.#maxBytes = bytes;
-    this.#evict();
-  }
-
-  #evict(): void {
-    while (this.#tableBytes > this.#maxBytes) this.#tableBytes -= sizeOf(this.#table.shift()!);
-  }
-
-  /** Reads an integer whose first bits are in the byte at the cursor, below `mask`. */
-  #integer(mask: number): number {
-    let value = this.#byte() & mask;
+  #readInteger(mask: number): number {
+    let value = this.#readByte() & mask;
     if (value < mask) return value;
-    for (let shift = 0; shift <= 21; shift += 7) {
-      const byte = this.#byte();
-      value += (byte & 0x7f) << shift;
-      if (byte < 0x80) return value;
+
+    for (let shift = 0; shift <= MAX_SHIFT; shift += 7) {
+      const byte = this.#readByte();
+      value += (byte & LOW_7) << shift;
+      if (byte < CONTINUES) return value;
     }
     throw invalid("a number is too large");
   }
 
-  #string(): string {
-    const isHuffman = this.#at < this.#end && this.#block[this.#at]! >= 0x80;
-    const length = this.#integer(0x7f);
+  #readString(): string {
+    const isHuffman = this.#peekByte() >= HUFFMAN;
+    const length = this.#readInteger(LOW_7);
     const from = this.#at;
     this.#at += length;
     if (this.#at > this.#end) throw invalid("it is cut off");
     if (!isHuffman) return this.#block.toString("latin1", from, this.#at);
+
     const text = decodeHuffman(this.#block, from, this.#at);
     if (text === undefined) throw invalid("a Huffman code is wrong");
     return text;
   }
 
-  #byte(): number {
-    if (this.#at >= this.#end) throw invalid("it is cut off");
+  #readByte(): number {
+    const byte = this.#peekByte();
     this.#at += 1;
-    return this.#block[this.#at - 1]!;
+    return byte;
+  }
+
+  #peekByte(): number {
+    if (this.#at >= this.#end) throw invalid("it is cut off");
+    return this.#block[this.#at]!;
   }
 }

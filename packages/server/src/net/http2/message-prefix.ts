@@ -1,12 +1,27 @@
-// gRPC puts five bytes before each message: one for the compression, and four for the length.
+// gRPC puts five bytes before each message: a compression flag, and four bytes for the size.
 
 export const PREFIX_BYTES = 5;
+const SIZE_OFFSET = 1;
+
+/** The values of the flag. */
+export const UNCOMPRESSED = 0;
+export const COMPRESSED = 1;
 
 /** Puts the prefix before a message that is not compressed. */
 export function prefixed(message: Buffer): Buffer {
   const bytes = Buffer.allocUnsafe(PREFIX_BYTES + message.length);
-  bytes[0] = 0;
-  bytes.writeUInt32BE(message.length, 1);
+  bytes[0] = UNCOMPRESSED;
+  bytes.writeUInt32BE(message.length, SIZE_OFFSET);
   message.copy(bytes, PREFIX_BYTES);
   return bytes;
+}
+
+export function readMessageSize(buffer: Buffer, prefixAt: number): number {
+  return buffer.readUInt32BE(prefixAt + SIZE_OFFSET);
+}
+
+/** Returns whether the range is exactly one uncompressed message, with its prefix. */
+export function isSinglePlainMessage(buffer: Buffer, from: number, end: number): boolean {
+  const size = end - from - PREFIX_BYTES;
+  return size >= 0 && buffer[from] === UNCOMPRESSED && readMessageSize(buffer, from) === size;
 }

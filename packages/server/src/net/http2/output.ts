@@ -4,26 +4,25 @@
 import type { Socket } from "node:net";
 import type { Timers } from "tidegate-control/base";
 import { type Connection, PIECE_BYTES } from "../connection.ts";
-import { HEAD_BYTES } from "./frames.ts";
+import { HEAD_BYTES, HEAD_OFFSET, NO_BYTES } from "./frames.ts";
 
 const BUFFER_BYTES = 16_384;
-/** If more bytes are unsent, the connection is read no further, so it cannot cause more answers. */
+/** If more bytes are unsent, the connection is read no further, so it cannot cause more responses. */
 const FULL_BYTES = 262_144;
-const NOTHING = Buffer.alloc(0);
 
 export class FrameOutput {
   readonly #connection: Connection;
   readonly #socket: Socket;
   readonly #timers: Pick<Timers, "afterTick">;
   readonly #flush = () => this.flush();
-  #buffer = NOTHING;
-  #from = 0;
+  #buffer = NO_BYTES;
+  /** The bytes from #flushedTo to #position have not been handed to the socket yet. */
+  #flushedTo = 0;
   #position = 0;
   /** Writes that wait in the socket. */
-  #writes = 0;
-  #isScheduled = false;
-  /** Whether the client reads too slowly. */
-  isFull = false;
+  #queuedWrites = 0;
+  #isFlushScheduled = false;
+  #isFull = false;
 
   constructor(connection: Connection, timers: Pick<Timers, "afterTick">) {
     this.#connection = connection;
@@ -32,77 +31,95 @@ export class FrameOutput {
   }
 
   get heldBytes(): number {
-    return this.#buffer.length + this.#writes * PIECE_BYTES;
+    return this.#buffer.length + this.#queuedWrites * PIECE_BYTES;
   }
 
-  /** Writes the head of a frame. Its payload must follow, through `bytes` and `uint32`. */
-  frame(type: number, flags: number, stream: number, length: number): void {
+  /** Whether the client reads too slowly. The socket is paused until `drained` is called. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  writeFrame(type: number, flags: number, streamId: number, payload: Buffer): void {
+    this.startFrame(type, flags, streamId, payload.length);
+    this.writeBytes(payload);
+  }
+
+  /** Writes the head of a frame, and reserves its payload. The caller must then write exactly `length` bytes. */
+  startFrame(type: number, flags: number, streamId: number, length: number): void {
     this.#reserve(HEAD_BYTES + length);
+    this.#scheduleFlush();
+
     const buffer = this.#buffer;
     const at = this.#position;
     buffer[at] = length >>> 16;
     buffer[at + 1] = length >>> 8;
     buffer[at + 2] = length;
-    buffer[at + 3] = type;
-    buffer[at + 4] = flags;
-    buffer.writeUInt32BE(stream, at + 5);
+    buffer[at + HEAD_OFFSET.type] = type;
+    buffer[at + HEAD_OFFSET.flags] = flags;
+    buffer.writeUInt32BE(streamId, at + HEAD_OFFSET.streamId);
     this.#position = at + HEAD_BYTES;
   }
 
-  bytes(source: Buffer, from = 0, end = source.length): void {
+  writeBytes(source: Buffer, from = 0, end = source.length): void {
     source.copy(this.#buffer, this.#position, from, end);
     this.#position += end - from;
   }
 
-  byte(value: number): void {
+  writeByte(value: number): void {
     this.#buffer[this.#position] = value;
     this.#position += 1;
   }
 
-  uint32(value: number): void {
+  writeUint32(value: number): void {
     this.#buffer.writeUInt32BE(value, this.#position);
     this.#position += 4;
   }
 
   /** Hands all frames to the socket. */
   flush(): void {
-    this.#isScheduled = false;
-    if (this.#position === this.#from || this.#socket.destroyed) return;
-    const from = this.#from;
-    this.#from = this.#position;
-    this.#writes = this.#socket.writableLength === 0 ? 0 : this.#writes + 1;
+    this.#isFlushScheduled = false;
+    if (this.#position === this.#flushedTo || this.#socket.destroyed) return;
+
+    const from = this.#flushedTo;
+    this.#flushedTo = this.#position;
+    this.#queuedWrites = this.#socket.writableLength === 0 ? 0 : this.#queuedWrites + 1;
     this.#socket.write(this.#buffer.subarray(from, this.#position));
     this.#connection.measureMemory();
-    if (this.#socket.writableLength <= FULL_BYTES) return;
-    this.isFull = true;
-    this.#socket.pause();
+
+    if (this.#socket.writableLength > FULL_BYTES) {
+      this.#isFull = true;
+      this.#socket.pause();
+    }
   }
 
-  /** The socket has sent everything. */
+  /** Call it when the socket has sent everything. */
   drained(): void {
-    this.isFull = false;
+    this.#isFull = false;
     this.#socket.resume();
   }
 
   /** Frees the buffer of an idle connection. */
   release(): void {
-    if (this.#position === this.#from) {
-      this.#buffer = NOTHING;
-      this.#from = 0;
-      this.#position = 0;
-    }
+    if (this.#position === this.#flushedTo) this.#replaceBuffer(NO_BYTES);
   }
 
   #reserve(bytes: number): void {
-    if (this.#position + bytes > this.#buffer.length) {
-      // The socket may still read the old buffer, so a new one replaces it.
-      this.flush();
-      this.#buffer = Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, bytes));
-      this.#from = 0;
-      this.#position = 0;
-    }
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
+    if (this.#position + bytes <= this.#buffer.length) return;
+
+    // The socket may still read the old buffer, so it cannot be reused.
+    this.flush();
+    this.#replaceBuffer(Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES, bytes)));
+  }
+
+  #replaceBuffer(buffer: Buffer): void {
+    this.#buffer = buffer;
+    this.#flushedTo = 0;
+    this.#position = 0;
+  }
+
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#timers.afterTick(this.#flush);
   }
 }

@@ -1,7 +1,7 @@
-// The headers of a request: checks them, and finds the method that they name.
+// The headers of a request: checks them, and finds the method that they name. Sections refer to RFC 9113.
 
 import type { HeaderField } from "./hpack.ts";
-import type { Method } from "./method.ts";
+import type { Method, Methods } from "./method.ts";
 import { type CallStatus, STATUS } from "./status.ts";
 
 /** The checked headers of a request. Requests with equal headers share one, so it never changes. */
@@ -11,23 +11,38 @@ export interface RequestHead {
   readonly heldBytes: number;
   readonly method: Method | undefined;
   readonly authorization: string | undefined;
-  /** Set if the call ends at once, with this status. */
-  readonly rejection?: CallStatus;
-  /** Set if the request is not gRPC. */
-  readonly notGrpc?: true;
+  /** False for a request that is not gRPC, such as that of a browser. */
+  readonly isGrpc: boolean;
+  /** If it is set, the call ends at once with this status. */
+  readonly rejection: CallStatus | undefined;
   /** Infinity without a deadline. */
   readonly timeoutMs: number;
   /** Whether messages may be compressed with gzip. */
-  readonly gzip: boolean;
-  /** The number of bytes that the body must have, or undefined. */
-  readonly bodyBytes: number | undefined;
+  readonly usesGzip: boolean;
+  readonly contentLength: number | undefined;
 }
 
 /** Memory of the objects of a call, and of a field. */
 const CALL_BYTES = 1_024;
 const FIELD_BYTES = 128;
-const PSEUDO = [":method", ":scheme", ":path", ":authority"];
-const CONNECTION = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
+/** An error message repeats only so much of an unknown path. */
+const MAX_SHOWN_PATH = 200;
+
+/** Section 8.3.1. */
+const PSEUDO_HEADERS = [":method", ":scheme", ":path", ":authority"];
+/** HTTP/2 forbids these (section 8.2.2). */
+const CONNECTION_HEADERS = [
+  "connection",
+  "keep-alive",
+  "proxy-connection",
+  "transfer-encoding",
+  "upgrade",
+];
+/** Upper case, control characters, the space, and anything beyond ASCII (section 8.2.1). */
+const FORBIDDEN_IN_NAME = /[A-Z\0- \x7f-\xff]/;
+const GRPC_CONTENT_TYPE = /^application\/grpc(\+proto)?( *;|$)/;
+
+/** The units of grpc-timeout. */
 const UNIT_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -37,70 +52,96 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 0.000_001,
 };
 
-/** Returns undefined if the headers break a rule of HTTP/2 (RFC 9113, section 8). */
+/** Returns undefined if the request is malformed (section 8.1.1). */
 export function readHead(
   fields: readonly HeaderField[],
-  methods: ReadonlyMap<string, Method>,
+  methods: Methods,
 ): RequestHead | undefined {
-  const values = validateHeaders(fields);
-  const path = values?.get(":path");
-  if (values === undefined || path === undefined || path === "") return undefined;
-  if (!values.has(":method") || !values.has(":scheme")) return undefined;
-  const length = values.get("content-length");
-  if (length !== undefined && !/^\d{1,15}$/.test(length)) return undefined;
-  const encoding = values.get("grpc-encoding") ?? "identity";
+  if (!areWellFormed(fields)) return undefined;
+
+  // If a name is repeated, its last value counts.
+  const values = new Map(fields);
+  const path = values.get(":path") ?? "";
+  if (path === "" || !values.has(":method") || !values.has(":scheme")) return undefined;
+  const contentLength = values.get("content-length");
+  if (contentLength !== undefined && !/^\d{1,15}$/.test(contentLength)) return undefined;
+
   const method = methods.get(path);
-  const head = {
+  const encoding = values.get("grpc-encoding") ?? "identity";
+  const timeoutMs = readTimeoutMs(values.get("grpc-timeout"));
+  const isGrpc =
+    values.get(":method") === "POST" && GRPC_CONTENT_TYPE.test(values.get("content-type") ?? "");
+  return {
     fields,
-    heldBytes: fields.reduce(
-      (sum, [name, value]) => sum + FIELD_BYTES + name.length + value.length,
-      CALL_BYTES,
-    ),
+    heldBytes: estimateMemory(fields),
     method,
     authorization: values.get("authorization"),
-    timeoutMs: readTimeout(values.get("grpc-timeout")),
-    gzip: encoding === "gzip",
-    bodyBytes: length === undefined ? undefined : Number(length),
+    isGrpc,
+    rejection: isGrpc ? findRejection(path, method, encoding, timeoutMs) : undefined,
+    timeoutMs,
+    usesGzip: encoding === "gzip",
+    contentLength: contentLength === undefined ? undefined : Number(contentLength),
   };
-  const type = values.get("content-type") ?? "";
-  if (values.get(":method") !== "POST" || !/^application\/grpc(\+proto)?( *;|$)/.test(type))
-    return { ...head, notGrpc: true };
-  const reject = (code: number, details: string) => ({ ...head, rejection: { code, details } });
-  if (method === undefined)
-    return reject(STATUS.unimplemented, `the server has no method ${path.slice(0, 200)}`);
-  if (encoding !== "identity" && encoding !== "gzip")
-    return reject(STATUS.unimplemented, 'grpc-encoding must be "identity" or "gzip"');
-  if (Number.isNaN(head.timeoutMs))
-    return reject(STATUS.invalidArgument, 'grpc-timeout must be digits and a unit, such as "100m"');
-  return head;
 }
 
 /** Returns whether these fields may follow a body. */
 export function areTrailers(fields: readonly HeaderField[]): boolean {
-  return fields.every(([name]) => isName(name) && !name.startsWith(":"));
+  return fields.every(([name]) => isValidName(name) && !name.startsWith(":"));
 }
 
-/** Returns the last value of each name, or undefined if a name or its place is wrong. */
-function validateHeaders(fields: readonly HeaderField[]): ReadonlyMap<string, string> | undefined {
-  const values = new Map<string, string>();
-  let isPseudoOver = false;
+/** Pseudo-headers must be known and unique, and come before all regular fields (section 8.3). */
+function areWellFormed(fields: readonly HeaderField[]): boolean {
+  const pseudoNames: string[] = [];
+  let hasRegularField = false;
   for (const [name, value] of fields) {
     if (name.startsWith(":")) {
-      if (isPseudoOver || values.has(name) || !PSEUDO.includes(name)) return undefined;
+      if (hasRegularField || pseudoNames.includes(name) || !PSEUDO_HEADERS.includes(name))
+        return false;
+      pseudoNames.push(name);
     } else {
-      isPseudoOver = true;
-      if (!isName(name) || CONNECTION.includes(name)) return undefined;
-      if (name === "te" && value !== "trailers") return undefined;
+      if (!isValidName(name) || CONNECTION_HEADERS.includes(name)) return false;
+      if (name === "te" && value !== "trailers") return false;
+      hasRegularField = true;
     }
-    values.set(name, value);
   }
-  return values;
+  return true;
 }
 
-const isName = (name: string) => name !== "" && !/[A-Z\0- \x7f-\xff]/.test(name);
+function isValidName(name: string): boolean {
+  return name !== "" && !FORBIDDEN_IN_NAME.test(name);
+}
 
-function readTimeout(text: string | undefined): number {
+function findRejection(
+  path: string,
+  method: Method | undefined,
+  encoding: string,
+  timeoutMs: number,
+): CallStatus | undefined {
+  if (method === undefined) {
+    const details = `the server has no method ${path.slice(0, MAX_SHOWN_PATH)}`;
+    return { code: STATUS.unimplemented, details };
+  }
+  if (encoding !== "identity" && encoding !== "gzip") {
+    return { code: STATUS.unimplemented, details: 'grpc-encoding must be "identity" or "gzip"' };
+  }
+  if (Number.isNaN(timeoutMs)) {
+    const details = 'grpc-timeout must be digits and a unit, such as "100m"';
+    return { code: STATUS.invalidArgument, details };
+  }
+  return undefined;
+}
+
+/** Returns NaN if the text is not a timeout. */
+function readTimeoutMs(text: string | undefined): number {
   if (text === undefined) return Number.POSITIVE_INFINITY;
-  if (!/^\d{1,8}[HMSmun]$/.test(text)) return Number.NaN;
-  return Number(text.slice(0, -1)) * UNIT_MS[text.at(-1)!]!;
+
+  const unitMs = UNIT_MS[text.slice(-1)];
+  const digits = text.slice(0, -1);
+  return unitMs !== undefined && /^\d{1,8}$/.test(digits) ? Number(digits) * unitMs : Number.NaN;
+}
+
+function estimateMemory(fields: readonly HeaderField[]): number {
+  let bytes = CALL_BYTES;
+  for (const [name, value] of fields) bytes += FIELD_BYTES + name.length + value.length;
+  return bytes;
 }

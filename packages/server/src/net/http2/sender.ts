@@ -1,127 +1,143 @@
-// Sends responses on one connection, as far as the client's windows allow. The rest waits.
+// Sends the responses of one connection under flow control (RFC 9113, section 5.2).
+//
+// DATA needs room in the window of the connection, in the window of its stream, and in the socket. Bytes without room
+// wait in the stream's backlog. Headers need no window, but trailers must wait behind the backlog.
 
 import { PIECE_BYTES } from "../connection.ts";
 import { DEFAULT_WINDOW, FLAG, FRAME, MAX_FRAME } from "./frames.ts";
-import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
+import { PREFIX_BYTES, prefixed, UNCOMPRESSED } from "./message-prefix.ts";
 import type { FrameOutput } from "./output.ts";
-import { OK, RESPONSE_HEADERS } from "./status.ts";
+import { OK_TRAILERS, RESPONSE_HEADERS } from "./status.ts";
 
-/** The sending half of a stream. */
-export interface Outgoing {
+export interface SendingStream {
   readonly id: number;
-  /** Bytes that the client accepts now. */
-  window: number;
-  /** Bytes that wait for the window, and the trailers behind them. */
-  waiting: Buffer[];
-  /** Bytes of the first waiting buffer that have been sent. */
+  /** Bytes that the client accepts on this stream now. */
+  sendWindow: number;
+  /** Called when a backlog that had to wait has been sent, including any trailers. */
+  flushed(): void;
+}
+
+interface Backlog {
+  readonly chunks: Buffer[];
+  /** Bytes of the first chunk that have been sent. */
   offset: number;
   trailers: Buffer | undefined;
-  /** Nothing waits any more. If there were trailers, the stream has ended. */
-  sent(): void;
 }
 
 export class Sender {
-  window = DEFAULT_WINDOW;
+  /** Bytes that the client accepts on the whole connection now. */
+  sendWindow = DEFAULT_WINDOW;
   /** The window of new streams. */
   initialWindow = DEFAULT_WINDOW;
   readonly #output: FrameOutput;
-  readonly #waiting = new Set<Outgoing>();
-  readonly #hold: (bytes: number) => void;
+  readonly #addMemory: (bytes: number) => void;
+  readonly #backlogs = new Map<SendingStream, Backlog>();
 
-  /** @param hold receives the number of bytes that begin to wait, or a negative one if they no longer do. */
-  constructor(output: FrameOutput, hold: (bytes: number) => void) {
+  /** @param addMemory receives each change of the backlogs' memory. */
+  constructor(output: FrameOutput, addMemory: (bytes: number) => void) {
     this.#output = output;
-    this.#hold = hold;
+    this.#addMemory = addMemory;
   }
 
-  /** Sends a whole response. Returns false if part of it waits. */
-  unary(stream: Outgoing, message: Buffer): boolean {
-    const length = message.length + PREFIX_BYTES;
-    this.block(stream.id, RESPONSE_HEADERS, false);
-    if (
-      length > MAX_FRAME ||
-      length > this.window ||
-      length > stream.window ||
-      this.#output.isFull
-    ) {
-      this.data(stream, prefixed(message));
-      return this.trailers(stream, OK);
+  /** Sends headers, one message and the status OK. */
+  sendUnaryResponse(stream: SendingStream, message: Buffer): void {
+    this.sendHeaders(stream, RESPONSE_HEADERS);
+
+    const length = PREFIX_BYTES + message.length;
+    if (length <= this.#roomFor(stream)) {
+      // The fast path writes straight to the output. The stream ends here, so its window no longer matters.
+      this.#output.startFrame(FRAME.data, 0, stream.id, length);
+      this.#output.writeByte(UNCOMPRESSED);
+      this.#output.writeUint32(message.length);
+      this.#output.writeBytes(message);
+      this.sendWindow -= length;
+    } else {
+      this.sendData(stream, prefixed(message));
     }
-    const output = this.#output;
-    output.frame(FRAME.data, 0, stream.id, length);
-    output.byte(0);
-    output.uint32(message.length);
-    output.bytes(message);
-    this.window -= length;
-    this.block(stream.id, OK, true);
-    return true;
+
+    this.sendTrailers(stream, OK_TRAILERS);
   }
 
-  /** Sends headers or trailers, which no window limits. */
-  block(id: number, block: Buffer, isLast: boolean): void {
-    const flags = FLAG.endHeaders | (isLast ? FLAG.endStream : 0);
-    this.#output.frame(FRAME.headers, flags, id, block.length);
-    this.#output.bytes(block);
+  sendHeaders(stream: SendingStream, block: Buffer): void {
+    this.#output.writeFrame(FRAME.headers, FLAG.endHeaders, stream.id, block);
   }
 
-  /** Sends bytes of a body, now or later. */
-  data(stream: Outgoing, bytes: Buffer): void {
-    // A copy, because a small Buffer keeps the whole pool of Node that it is a part of.
-    stream.waiting.push(Buffer.from(new Uint8Array(bytes).buffer));
-    this.#hold(bytes.length + PIECE_BYTES);
-    this.#waiting.add(stream);
-    this.#continue(stream);
+  /** Sends bytes of the body, now or when there is room. */
+  sendData(stream: SendingStream, bytes: Buffer): void {
+    const backlog = this.#backlogs.get(stream) ?? { chunks: [], offset: 0, trailers: undefined };
+    this.#backlogs.set(stream, backlog);
+
+    // A small Buffer is a view of Node's pool, and would keep all of it alive. The copy has its own memory.
+    backlog.chunks.push(Buffer.from(new Uint8Array(bytes).buffer));
+    this.#addMemory(bytes.length + PIECE_BYTES);
+    this.#sendChunks(stream, backlog);
   }
 
-  /** Ends the stream after its last byte. Returns false if that is later. */
-  trailers(stream: Outgoing, block: Buffer): boolean {
-    if (stream.waiting.length > 0) {
-      stream.trailers = block;
-      return false;
+  /** Ends the stream, now or after its backlog. */
+  sendTrailers(stream: SendingStream, block: Buffer): void {
+    const backlog = this.#backlogs.get(stream);
+    if (backlog === undefined) {
+      this.#output.writeFrame(FRAME.headers, FLAG.endHeaders | FLAG.endStream, stream.id, block);
+    } else {
+      backlog.trailers = block;
     }
-    this.block(stream.id, block, true);
-    return true;
   }
 
-  /** Forgets a stream that was reset. */
-  drop(stream: Outgoing): void {
-    if (!this.#waiting.delete(stream)) return;
-    for (const { length } of stream.waiting) this.#hold(-length - PIECE_BYTES);
-    stream.waiting = [];
+  hasBacklog(stream: SendingStream): boolean {
+    return this.#backlogs.has(stream);
   }
 
-  /** Sends waiting bytes after the connection's window has grown, or after the socket has room again. */
-  continue(): void {
-    for (const stream of this.#waiting) {
-      if (this.window <= 0 || this.#output.isFull) return;
+  dropBacklog(stream: SendingStream): void {
+    const backlog = this.#backlogs.get(stream);
+    if (backlog === undefined) return;
+
+    this.#backlogs.delete(stream);
+    for (const chunk of backlog.chunks) this.#addMemory(-chunk.length - PIECE_BYTES);
+  }
+
+  /** Continues with all backlogs, after the connection's window has grown or the socket has drained. */
+  resumeAll(): void {
+    for (const stream of this.#backlogs.keys()) {
+      if (this.sendWindow <= 0 || this.#output.isFull) return;
       this.resume(stream);
     }
   }
 
-  /** Sends waiting bytes of one stream. */
-  resume(stream: Outgoing): void {
-    if (!this.#waiting.has(stream) || !this.#continue(stream)) return;
-    if (stream.trailers !== undefined) this.block(stream.id, stream.trailers, true);
-    stream.sent();
+  /** Continues with the backlog of one stream, after its window has grown. */
+  resume(stream: SendingStream): void {
+    const backlog = this.#backlogs.get(stream);
+    if (backlog === undefined) return;
+
+    this.#sendChunks(stream, backlog);
+    if (this.hasBacklog(stream)) return;
+
+    if (backlog.trailers !== undefined) this.sendTrailers(stream, backlog.trailers);
+    stream.flushed();
   }
 
-  #continue(stream: Outgoing): boolean {
-    const output = this.#output;
-    for (let first = stream.waiting[0]; first !== undefined; first = stream.waiting[0]) {
-      const from = stream.offset;
-      const length = Math.min(first.length - from, MAX_FRAME, this.window, stream.window);
-      if (length <= 0 || output.isFull) return false;
-      output.frame(FRAME.data, 0, stream.id, length);
-      output.bytes(first, from, from + length);
-      this.window -= length;
-      stream.window -= length;
-      stream.offset += length;
-      if (stream.offset < first.length) continue;
-      stream.offset = 0;
-      stream.waiting.shift();
-      this.#hold(-first.length - PIECE_BYTES);
+  /** Sends as much as there is room for, and removes the backlog if that was all of it. */
+  #sendChunks(stream: SendingStream, backlog: Backlog): void {
+    for (let chunk = backlog.chunks[0]; chunk !== undefined; chunk = backlog.chunks[0]) {
+      const length = Math.min(chunk.length - backlog.offset, this.#roomFor(stream));
+      if (length <= 0) return;
+
+      this.#output.startFrame(FRAME.data, 0, stream.id, length);
+      this.#output.writeBytes(chunk, backlog.offset, backlog.offset + length);
+      this.sendWindow -= length;
+      stream.sendWindow -= length;
+      backlog.offset += length;
+
+      if (backlog.offset === chunk.length) {
+        backlog.chunks.shift();
+        backlog.offset = 0;
+        this.#addMemory(-chunk.length - PIECE_BYTES);
+      }
     }
-    this.#waiting.delete(stream);
-    return true;
+    this.#backlogs.delete(stream);
+  }
+
+  /** Returns the largest payload of the next DATA frame. SETTINGS can make it negative (section 6.9.2). */
+  #roomFor(stream: SendingStream): number {
+    return this.#output.isFull ? 0 : Math.min(MAX_FRAME, this.sendWindow, stream.sendWindow);
   }
 }

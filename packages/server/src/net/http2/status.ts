@@ -26,7 +26,7 @@ export interface CallStatus {
 /** Many clients accept no more than 8 KB of headers. */
 const MAX_DETAILS = 4_096;
 
-export const OK = literal("grpc-status", "0");
+export const OK_TRAILERS = literal("grpc-status", "0");
 
 /** The headers of each response. 0x88 is ":status 200". */
 export const RESPONSE_HEADERS = Buffer.concat([

@@ -1,26 +1,38 @@
-// The streams of one connection: opens a call for each, and passes it its frames.
+// The streams of one HTTP/2 connection. Opens a call for each new stream, and passes it its frames.
+//
+// A payload is passed as `buffer, from, end`, so that a frame needs no allocation. A method throws Http2Error for a
+// connection error, and resets the stream for a stream error. Section numbers refer to RFC 9113; see 5.4 for errors.
 
-import type { Socket } from "node:net";
 import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
 import { type CallOwner, Http2Stream } from "./call.ts";
 import type { ControlFrames } from "./control-frames.ts";
-import { ERROR, FLAG, Http2Error, MAX_WINDOW, protocolError } from "./frames.ts";
+import {
+  CONNECTION_ID,
+  ERROR,
+  FLAG,
+  Http2Error,
+  hasFlag,
+  MAX_WINDOW,
+  protocolError,
+  readUint31,
+} from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
 import type { Methods } from "./method.ts";
 import type { FrameOutput } from "./output.ts";
 import { areTrailers } from "./request-head.ts";
 import { Sender } from "./sender.ts";
-import { CONNECTION_WINDOW, MAX_STREAMS, STREAM_WINDOW } from "./settings.ts";
+import { CONNECTION_WINDOW, MAX_STREAMS } from "./settings.ts";
 import { STATUS } from "./status.ts";
 
-/** Streams that this server has reset, and on which frames may still arrive. */
-const MAX_RESET = 1_000;
+const MAX_RESET_IDS = 1_000;
+/** So many remembered ids take about the memory of one Buffer object. */
+const RESET_IDS_PER_PIECE = 8;
 
 /**
- * Calls after which their map is replaced by a copy. Once a map is in V8's old generation, each of its later tables is
- * too, and keeps ended calls alive. With a million keys, that caused a full garbage collection each second.
+ * The map of calls is replaced by a copy after so many calls. Once a map is in V8's old generation, so are its later
+ * tables, which keep ended calls alive. With a million keys, that caused a full garbage collection each second.
  */
-const RENEW_AFTER = 256;
+const CALLS_PER_MAP = 256;
 
 /** The handlers of all calls of a server. */
 export interface StreamHandlers {
@@ -31,24 +43,25 @@ export interface StreamHandlers {
 }
 
 export class Streams implements CallOwner {
-  readonly sender: Sender;
-  abandoned = 0;
-  readonly socket: Socket;
   readonly connection: Connection;
+  readonly sender: Sender;
   readonly authenticate: CallOwner["authenticate"];
-  calls = new Map<number, Http2Stream>();
-  /** The highest stream that was accepted. */
-  lastId = 0;
   readonly #unexpected: (error: unknown) => void;
   readonly #control: ControlFrames;
   readonly #heads: HeadCache;
-  readonly #reset = new Set<number>();
-  /** Memory of the calls, with their unfinished messages and their waiting answers. */
+
+  #calls = new Map<number, Http2Stream>();
+  #removalsFromMap = 0;
+  #lastId = 0;
+  /** Streams that this server has reset, oldest first. Frames that were in flight may still arrive on them (5.1). */
+  readonly #resetIds = new Set<number>();
+  /** These count towards MAX_STREAMS, or a client could start unlimited work by resetting each stream at once. */
+  #abandonedHandlers = 0;
+  /** Memory of the calls, with their unfinished requests and unsent responses. */
   #callBytes = 0;
-  #unacknowledged = 0;
-  #ended = 0;
-  /** Set by close(). */
-  #closed: (() => void) | undefined;
+  #bytesSinceWindowUpdate = 0;
+  /** Set once no more calls are accepted. */
+  #onLastCallClosed: (() => void) | undefined;
 
   constructor(
     connection: Connection,
@@ -56,162 +69,253 @@ export class Streams implements CallOwner {
     control: ControlFrames,
     handlers: StreamHandlers,
   ) {
-    this.socket = connection.socket;
     this.connection = connection;
+    this.sender = new Sender(output, this.addMemory);
     this.authenticate = handlers.authenticate;
     this.#unexpected = handlers.unexpected;
     this.#control = control;
-    this.sender = new Sender(output, (bytes) => this.hold(bytes));
     this.#heads = new HeadCache(handlers.methods);
   }
 
-  get heldBytes(): number {
-    return this.#heads.heldBytes + this.#callBytes + (this.#reset.size >> 3) * PIECE_BYTES;
+  /** The open calls, by stream id. */
+  get calls(): ReadonlyMap<number, Http2Stream> {
+    return this.#calls;
   }
 
-  hold(bytes: number): void {
+  /** The highest stream id that was accepted. */
+  get lastId(): number {
+    return this.#lastId;
+  }
+
+  get heldBytes(): number {
+    const resetIdBytes = Math.floor(this.#resetIds.size / RESET_IDS_PER_PIECE) * PIECE_BYTES;
+    return this.#heads.heldBytes + this.#callBytes + resetIdBytes;
+  }
+
+  stopAccepting(onLastCallClosed: () => void): void {
+    this.#onLastCallClosed = onLastCallClosed;
+    if (this.#calls.size === 0) onLastCallClosed();
+  }
+
+  // Frames from the client
+
+  /** HEADERS (6.2) opens a stream, or carries the trailers of an open one. */
+  receiveHeaders(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
+    if (id % 2 === 0) throw protocolError(`a client cannot open stream ${id}`);
+    this.connection.addCost(CALL_COST);
+
+    const endsRequest = hasFlag(flags, FLAG.endStream);
+    if (id <= this.#lastId) this.#receiveTrailers(id, buffer, from, end, endsRequest);
+    else this.#open(id, buffer, from, end, endsRequest);
+  }
+
+  #open(id: number, buffer: Buffer, from: number, end: number, endsRequest: boolean): void {
+    // Every block must be decoded, even for a stream that is ignored, because it may change HPACK's table (4.3).
+    const head = this.#heads.read(buffer, from, end);
+    // After the final GOAWAY, the client retries newer streams on another connection (6.8).
+    if (this.#onLastCallClosed !== undefined) return;
+
+    this.#lastId = id;
+    if (this.#calls.size + this.#abandonedHandlers >= MAX_STREAMS) {
+      this.reset(id, ERROR.refusedStream);
+      return;
+    }
+    if (head === undefined) {
+      this.reset(id, ERROR.protocol);
+      return;
+    }
+
+    const call = new Http2Stream(this, id, head);
+    this.#calls.set(id, call);
+    this.#callBytes += head.heldBytes;
+    try {
+      call.start(endsRequest);
+    } catch (error) {
+      this.#failCall(call, error);
+    }
+  }
+
+  #receiveTrailers(
+    id: number,
+    buffer: Buffer,
+    from: number,
+    end: number,
+    endsRequest: boolean,
+  ): void {
+    const fields = this.#heads.readFields(buffer, from, end);
+    const call = this.#calls.get(id);
+    if (call === undefined && !this.#resetIds.has(id)) {
+      throw new Http2Error(ERROR.streamClosed, `stream ${id} is closed`);
+    }
+    if (call === undefined || call.hasRequestEnded) {
+      this.#rejectLateFrame(id);
+      return;
+    }
+    if (!endsRequest || fields === undefined || !areTrailers(fields)) {
+      this.reset(id, ERROR.protocol);
+      return;
+    }
+
+    try {
+      call.receiveTrailers();
+    } catch (error) {
+      this.#failCall(call, error);
+    }
+  }
+
+  /** DATA (6.1). */
+  receiveData(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
+    const frameBytes = end - from;
+    this.#replenishConnectionWindow(frameBytes);
+
+    let dataFrom = from;
+    let dataEnd = end;
+    if (hasFlag(flags, FLAG.padded)) {
+      dataFrom += 1;
+      dataEnd -= frameBytes > 0 ? buffer.readUInt8(from) : 0;
+      if (dataFrom > dataEnd) throw protocolError("the padding is longer than the frame");
+    }
+    const endsRequest = hasFlag(flags, FLAG.endStream);
+    if (dataFrom === dataEnd && !endsRequest) this.#control.countOverheadFrame();
+
+    const call = this.#calls.get(id);
+    if (call === undefined || call.hasRequestEnded) {
+      this.#rejectLateFrame(id);
+      return;
+    }
+    try {
+      call.receiveData(buffer, dataFrom, dataEnd, frameBytes, endsRequest);
+    } catch (error) {
+      this.#failCall(call, error);
+    }
+  }
+
+  #replenishConnectionWindow(receivedBytes: number): void {
+    this.#bytesSinceWindowUpdate += receivedBytes;
+    if (this.#bytesSinceWindowUpdate <= CONNECTION_WINDOW / 2) return;
+
+    this.updateWindow(CONNECTION_ID, this.#bytesSinceWindowUpdate);
+    this.#bytesSinceWindowUpdate = 0;
+  }
+
+  /** RST_STREAM (6.4). */
+  receiveReset(id: number): void {
+    this.#requireOpened(id);
+    this.#calls.get(id)?.cancel();
+  }
+
+  /** WINDOW_UPDATE (6.9). */
+  receiveWindowUpdate(id: number, buffer: Buffer, from: number, end: number): void {
+    if (end - from !== 4) throw new Http2Error(ERROR.frameSize, "WINDOW_UPDATE must have 4 bytes");
+
+    const increment = readUint31(buffer, from);
+    if (id === CONNECTION_ID) this.#growConnectionWindow(increment);
+    else this.#growStreamWindow(id, increment);
+  }
+
+  #growConnectionWindow(increment: number): void {
+    const code = findIncrementError(this.sender.sendWindow, increment);
+    if (code !== undefined) throw new Http2Error(code, `a window cannot grow by ${increment}`);
+
+    // A client may send many small updates. The backlogs are visited only if this window was blocking them.
+    const wasExhausted = this.sender.sendWindow <= 0;
+    this.sender.sendWindow += increment;
+    if (wasExhausted) {
+      this.#control.countOverheadFrame();
+      this.sender.resumeAll();
+    }
+  }
+
+  #growStreamWindow(id: number, increment: number): void {
+    this.#requireOpened(id);
+    const call = this.#calls.get(id);
+    if (call === undefined) return;
+
+    const code = findIncrementError(call.sendWindow, increment);
+    if (code !== undefined) {
+      this.reset(id, code);
+      return;
+    }
+    call.sendWindow += increment;
+    this.sender.resume(call);
+  }
+
+  /** Applies SETTINGS_INITIAL_WINDOW_SIZE, which also changes the windows of open streams (6.9.2). */
+  setInitialWindow(window: number): void {
+    const growth = window - this.sender.initialWindow;
+    this.sender.initialWindow = window;
+    for (const call of this.#calls.values()) {
+      call.sendWindow += growth;
+      if (call.sendWindow > MAX_WINDOW)
+        throw new Http2Error(ERROR.flowControl, "a window is too large");
+    }
+  }
+
+  /** An error in a handler ends only its call. */
+  #failCall(call: Http2Stream, error: unknown): void {
+    this.#unexpected(error);
+    call.end({ code: STATUS.internal, details: "internal error" });
+  }
+
+  /** Handles DATA or HEADERS on a stream that accepts no more of them (5.1). */
+  #rejectLateFrame(id: number): void {
+    this.#requireOpened(id);
+    this.#control.countOverheadFrame();
+    if (!this.#resetIds.has(id)) this.reset(id, ERROR.streamClosed);
+  }
+
+  /** Throws unless the client has opened the stream. It may have closed since. */
+  #requireOpened(id: number): void {
+    if (id === CONNECTION_ID || id > this.#lastId) throw protocolError(`stream ${id} is not open`);
+  }
+
+  // CallOwner
+
+  readonly addMemory = (bytes: number): void => {
     this.#callBytes += bytes;
     if (bytes > 0) this.connection.measureMemory();
+  };
+
+  addAbandonedHandlers(change: 1 | -1): void {
+    this.#abandonedHandlers += change;
   }
 
-  acknowledge(call: Http2Stream): void {
-    if (call.isReceived || call.isOver || call.pending > 0) return;
-    if (call.unacknowledged <= STREAM_WINDOW / 2) return;
-    this.#control.updateWindow(call.id, call.unacknowledged);
-    call.unacknowledged = 0;
+  updateWindow(id: number, bytes: number): void {
+    this.#control.updateWindow(id, bytes);
+  }
+
+  ping(onAck: () => void): void {
+    this.#control.ping(onAck);
   }
 
   reset(id: number, code: number): void {
     this.#control.reset(id, code);
-    this.#reset.add(id);
-    if (this.#reset.size > MAX_RESET) this.#reset.delete(this.#reset.values().next().value!);
-    this.calls.get(id)?.cancel();
+
+    this.#resetIds.add(id);
+    if (this.#resetIds.size > MAX_RESET_IDS) {
+      const [oldest] = this.#resetIds;
+      this.#resetIds.delete(oldest!);
+    }
+
+    this.#calls.get(id)?.cancel();
   }
 
-  ping(answered: () => void): void {
-    this.#control.ping(answered);
-  }
-
-  over(call: Http2Stream): void {
-    this.calls.delete(call.id);
-    this.#ended = (this.#ended + 1) % RENEW_AFTER;
-    if (this.#ended === 0) this.calls = new Map(this.calls);
+  remove(call: Http2Stream): void {
+    this.#calls.delete(call.id);
     this.#callBytes -= call.head.heldBytes;
-    if (this.calls.size === 0) this.#closed?.();
-  }
 
-  /** Accepts no more calls. Runs `closed` after the last one. */
-  close(closed: () => void): void {
-    this.#closed = closed;
-    if (this.calls.size === 0) closed();
-  }
+    this.#removalsFromMap += 1;
+    if (this.#removalsFromMap === CALLS_PER_MAP) {
+      this.#calls = new Map(this.#calls);
+      this.#removalsFromMap = 0;
+    }
 
-  receiveData(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
-    const length = end - from;
-    this.#unacknowledged += length;
-    if (this.#unacknowledged > CONNECTION_WINDOW / 2) {
-      this.#control.updateWindow(0, this.#unacknowledged);
-      this.#unacknowledged = 0;
-    }
-    const isLast = (flags & FLAG.endStream) !== 0;
-    let first = from;
-    let last = end;
-    if ((flags & FLAG.padded) !== 0) {
-      first += 1;
-      last -= length > 0 ? buffer[from]! : 0;
-      if (first > last) throw protocolError("the padding is longer than the frame");
-    }
-    if (first === last && !isLast) this.#control.count();
-    const call = this.calls.get(id);
-    if (call === undefined || call.isReceived) {
-      this.#late(id);
-      return;
-    }
-    call.isReceived = isLast;
-    call.unacknowledged += length;
-    this.acknowledge(call);
-    this.#deliver(call, buffer, first, last);
+    if (this.#calls.size === 0) this.#onLastCallClosed?.();
   }
+}
 
-  /** Passes bytes to a call. An error in its handler ends only this call. */
-  #deliver(call: Http2Stream, buffer: Buffer, from: number, end: number): void {
-    try {
-      call.receive(buffer, from, end);
-    } catch (error) {
-      this.#unexpected(error);
-      call.end({ code: STATUS.internal, details: "internal error" });
-    }
-  }
-
-  /** A frame for a stream that accepts no more. */
-  #late(id: number): void {
-    if (id === 0 || id > this.lastId) throw protocolError(`stream ${id} is not open`);
-    this.#control.count();
-    if (!this.#reset.has(id)) this.reset(id, ERROR.streamClosed);
-  }
-
-  receiveHeaders(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
-    if (id % 2 === 0) throw protocolError(`a client cannot open stream ${id}`);
-    this.connection.addCost(CALL_COST);
-    const isLast = (flags & FLAG.endStream) !== 0;
-    if (id <= this.lastId) {
-      this.#trailers(id, buffer, from, end, isLast);
-      return;
-    }
-    const head = this.#heads.read(buffer, from, end);
-    // The client sends the call again, on another connection.
-    if (this.#closed !== undefined) return;
-    this.lastId = id;
-    if (this.calls.size + this.abandoned >= MAX_STREAMS) this.reset(id, ERROR.refusedStream);
-    else if (head === undefined) this.reset(id, ERROR.protocol);
-    else {
-      const call = new Http2Stream(this, id, head);
-      this.calls.set(id, call);
-      this.#callBytes += head.heldBytes;
-      call.isReceived = isLast;
-      this.#deliver(call, buffer, end, end);
-    }
-  }
-
-  #trailers(id: number, buffer: Buffer, from: number, end: number, isLast: boolean): void {
-    const fields = this.#heads.readFields(buffer, from, end);
-    const call = this.calls.get(id);
-    if (call === undefined && !this.#reset.has(id))
-      throw new Http2Error(ERROR.streamClosed, `stream ${id} is closed`);
-    if (call === undefined || call.isReceived) this.#late(id);
-    else if (isLast && fields !== undefined && areTrailers(fields)) {
-      call.isReceived = true;
-      this.#deliver(call, buffer, end, end);
-    } else this.reset(id, ERROR.protocol);
-  }
-
-  receiveWindowUpdate(id: number, buffer: Buffer, from: number, end: number): void {
-    if (end - from !== 4) throw new Http2Error(ERROR.frameSize, "WINDOW_UPDATE must have 4 bytes");
-    const bytes = buffer.readUInt32BE(from) & MAX_WINDOW;
-    const target = id === 0 ? this.sender : this.calls.get(id);
-    if (target === undefined) {
-      if (id > this.lastId) throw protocolError(`stream ${id} is not open`);
-      return;
-    }
-    if (bytes > 0 && target.window + bytes <= MAX_WINDOW) {
-      const wasEmpty = target.window <= 0;
-      target.window += bytes;
-      // A client may send many small updates, so each looks only at the streams that it can help.
-      if (target instanceof Http2Stream) this.sender.resume(target);
-      else if (wasEmpty) {
-        this.#control.count();
-        this.sender.continue();
-      }
-      return;
-    }
-    const code = bytes === 0 ? ERROR.protocol : ERROR.flowControl;
-    if (!(target instanceof Http2Stream))
-      throw new Http2Error(code, `a window cannot grow by ${bytes}`);
-    this.reset(id, code);
-  }
-
-  receiveReset(id: number): void {
-    if (id > this.lastId) throw protocolError(`stream ${id} is not open`);
-    this.calls.get(id)?.cancel();
-  }
+/** Returns the error code if WINDOW_UPDATE must not grow the window by this increment (6.9 and 6.9.1). */
+function findIncrementError(window: number, increment: number): number | undefined {
+  if (increment === 0) return ERROR.protocol;
+  return window + increment > MAX_WINDOW ? ERROR.flowControl : undefined;
 }

@@ -15,6 +15,11 @@ export const MAX_FIELDS = 65_536;
 
 const AS_OBJECT = { longs: Number };
 
+/** The tag of a field has its number, and in the low three bits its wire type. */
+const WIRE_TYPE_BITS = 3;
+const WIRE_TYPE_MASK = 0b111;
+const LENGTH_DELIMITED = 2;
+
 /**
  * Returns the decoder of a message, which throws WireError. Absent fields and empty lists are left out. Numbers beyond
  * 2^53 are rounded, which is exact enough to reject them.
@@ -27,10 +32,15 @@ export function createDecoder<Message>(
 ): (bytes: Buffer) => Message {
   let type: Type | undefined;
   return (bytes) => {
+    // The proto file is loaded on first use, because most commands need none.
     type ??= loadProto(protoFile).lookupType(name);
+
     const reader = createBoundedReader(bytes);
-    if (strings === "latin1")
+    if (strings === "latin1") {
+      // protobufjs reads each string through this method, which would reject invalid UTF-8.
       reader.stringVerify = () => (reader.bytes() as Buffer).toString("latin1");
+    }
+
     try {
       return type.toObject(type.decode(reader), AS_OBJECT) as Message;
     } catch (error) {
@@ -39,14 +49,16 @@ export function createDecoder<Message>(
   };
 }
 
+/** Returns a reader that throws after MAX_FIELDS. Each field starts with a tag, so it counts those. */
 function createBoundedReader(bytes: Buffer): Reader {
   const reader = loadProtobufjs().Reader.create(bytes);
   const readTag = reader.tag;
   let fields = 0;
   reader.tag = () => {
     fields += 1;
-    if (fields > MAX_FIELDS)
+    if (fields > MAX_FIELDS) {
       throw new RangeError(`it has more than ${MAX_FIELDS} fields; split it`);
+    }
     return readTag.call(reader);
   };
   return reader;
@@ -54,13 +66,13 @@ function createBoundedReader(bytes: Buffer): Reader {
 
 /** Yields each string or nested message with this field number, still encoded. @throws WireError */
 export function* readEach(bytes: Buffer, field: number): Generator<Buffer> {
-  const lengthDelimited = 2;
   const reader = loadProtobufjs().Reader.create(bytes);
   try {
     while (reader.pos < reader.len) {
       const tag = reader.tag();
-      const [number, wireType] = [tag >>> 3, tag & 7];
-      if (number === field && wireType === lengthDelimited) yield reader.bytes() as Buffer;
+      const number = tag >>> WIRE_TYPE_BITS;
+      const wireType = tag & WIRE_TYPE_MASK;
+      if (number === field && wireType === LENGTH_DELIMITED) yield reader.bytes() as Buffer;
       else reader.skipType(wireType, 0, number);
     }
   } catch (error) {
