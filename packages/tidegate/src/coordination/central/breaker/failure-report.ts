@@ -81,12 +81,12 @@ export class FailureReport {
     if (this.#unreported === undefined) return;
     const { calls, reason, openingReason, cancelTimer } = this.#unreported;
     cancelTimer?.();
+    // Forget them before the warning, because its hook may throw or flush again.
+    this.#unreported = undefined;
 
     const failure = `${this.#serverName} failed (${reason})`;
     const isRepeat = this.#wasReportedByOtherCircuit(failure) || reason === openingReason;
     if (!isRepeat) this.#warn(calls, failure);
-
-    this.#unreported = undefined;
   }
 
   #planReport(failures: Failures): void {
