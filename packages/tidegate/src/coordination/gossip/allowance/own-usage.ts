@@ -69,9 +69,11 @@ export class OwnUsage {
   /** Lets the store decide a take, and counts the units of all its parts except those on credit. */
   runTake(command: TakeCommand, partsOnCredit: readonly Part[]): Outcome {
     this.#partsOnCredit = partsOnCredit;
-    const outcome = this.#context.store.run(command);
-    this.#partsOnCredit = [];
-    return outcome;
+    try {
+      return this.#context.store.run(command);
+    } finally {
+      this.#partsOnCredit = [];
+    }
   }
 
   /** @param units below 0 for a refund. */
