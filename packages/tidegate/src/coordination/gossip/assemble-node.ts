@@ -131,7 +131,7 @@ function assembleCounting(options: GossipingOptions) {
   );
   const publisher = new Publisher(context, ownNode, maxKeysPerRound);
   const compactor = new Compactor(context, replica);
-  const resets = new Resets(context, { replica, publisher, compactor });
+  const resets = new Resets(context, replica, compactor);
 
   return { context, policies, usage, replica, publisher, compactor, resets };
 }

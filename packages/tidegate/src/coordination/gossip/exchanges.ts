@@ -129,7 +129,7 @@ export class Exchanges {
   #receiveAnswer(answer: ReceivedMessage, byteCount: number, now: number): void {
     const { peers, replica, isLeaving } = this.#options;
     const { header, roundTripUs } = answer;
-    this.requests.queue.recordAnswer(header.askedAddress, byteCount);
+    this.requests.answers.record(header.askedAddress, byteCount);
 
     const sender = replica.find(header.instance);
     if (sender !== undefined) {
@@ -201,11 +201,11 @@ export class Exchanges {
     const to = header.address;
 
     // If a large answer is on its way from another node, a push would repeat its counts.
-    const declinesPush = this.requests.queue.isBusy;
+    const declinesPush = this.requests.answers.isLargeOneInFlight;
     const isPeerAhead = [...versions].some(([id, version]) => version > replica.versionOf(id));
     if (!declinesPush && isPeerAhead && this.#isNear(header)) {
       // Its push will follow, so our own requests wait for it as for an ack.
-      this.requests.queue.expectAnswer(to);
+      this.requests.answers.expect(to);
     }
 
     const writer = this.#startMessage({ kind: "ack", to, answered: syn, declinesPush });

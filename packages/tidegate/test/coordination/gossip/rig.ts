@@ -64,7 +64,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
       node.liveness.isUnreachable = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
-      register.ids = limitIdsOf(policy.limits);
+      register.terms = { ids: limitIdsOf(policy.limits), life: 0 };
       setFields(register, { demand: encodeDemand(demand), ...fields });
       register.updatedAt = steady();
       return register;

@@ -14,7 +14,7 @@ import type { ActiveKey, Share } from "../counts/counted-key.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import { advanceShares } from "../counts/partition-share.ts";
-import { thinOut } from "./thinning.ts";
+import { stopThinning, thinOut } from "./thinning.ts";
 
 /** The fraction of a key's remaining units that all nodes together may spend before they report. */
 const UNREPORTED_FRACTION = 0.5;
@@ -48,8 +48,7 @@ export class Allowance {
     if (!fitsStore && available.remaining > 0) return NO_WAIT;
 
     key.demand.add(cost);
-    // All requests pass, unless `thinOut()` lowers this.
-    key.fraction = 1;
+    stopThinning(key);
 
     const waitUs = fitsStore ? this.#shareThinOrReport(key, policy, cost, now, available) : NO_WAIT;
     if (!fitsStore || waitUs > 0) {

@@ -15,6 +15,7 @@ import type { NodeContext } from "../counts/node-context.ts";
 import { clampWindows, startWindows } from "../replication/own-windows.ts";
 import type { KeyPolicies } from "./key-policies.ts";
 import { evictKeys } from "./key-scans.ts";
+import { passingFractionOf } from "./thinning.ts";
 
 export class OwnUsage {
   readonly #context: NodeContext;
@@ -91,7 +92,7 @@ export class OwnUsage {
     if (units < 0) {
       // Refunded units are no demand. If only a third of the requests passed, the denied ones would have been refunded
       // too, so the demand falls by three times the refund.
-      key.demand.add(units / key.fraction);
+      key.demand.add(units / passingFractionOf(key));
     }
     clampWindows(key);
   }

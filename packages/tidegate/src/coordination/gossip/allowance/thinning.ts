@@ -26,6 +26,8 @@ const MIN_REFILL_FRACTION = 0.5;
 
 const US_PER_SECOND = 1_000_000;
 
+const NO_RETRY = Number.POSITIVE_INFINITY;
+
 interface KeyRequest {
   readonly key: ActiveKey;
   readonly policy: Policy;
@@ -43,26 +45,37 @@ export function thinOut(
   const { key, cost, now } = request;
   const ownPerSecond = key.demand.latest(context.horizonUs);
   const fraction = findPassingFraction(context, request, available, ownPerSecond);
-  key.fraction = fraction;
 
   // Requests pass evenly: at 1/3, every third one. The start is random, or all nodes would pass theirs at once.
-  key.turn ??= context.random.next();
-  key.turn += fraction;
+  key.thinning ??= { fraction, turn: context.random.next(), retryAt: NO_RETRY };
+  const { thinning } = key;
+  thinning.fraction = fraction;
+  thinning.turn += fraction;
 
-  const isPromisedRetry = now >= key.retryAt;
-  if (key.turn >= 1 || fraction === 1 || isPromisedRetry) {
+  const isPromisedRetry = now >= thinning.retryAt;
+  if (thinning.turn >= 1 || fraction === 1 || isPromisedRetry) {
     // If the request passes before its turn, `turn` drops below 0, which delays the next one.
-    key.turn -= 1;
-    key.retryAt = Number.POSITIVE_INFINITY;
+    thinning.turn -= 1;
+    thinning.retryAt = NO_RETRY;
     return 0;
   }
 
   // At 10 passing units a second, half a turn for a cost of 1 takes 50 ms.
   const passingPerSecond = fraction * ownPerSecond;
-  const untilTurnUs = (US_PER_SECOND * (1 - key.turn) * cost) / passingPerSecond;
+  const untilTurnUs = (US_PER_SECOND * (1 - thinning.turn) * cost) / passingPerSecond;
   const waitUs = Math.ceil(Math.min(untilTurnUs, context.overLimitUs));
-  key.retryAt = now + waitUs;
+  thinning.retryAt = now + waitUs;
   return waitUs;
+}
+
+/** Records that all requests of a key pass, until the next `thinOut()`. */
+export function stopThinning({ thinning }: ActiveKey): void {
+  if (thinning !== undefined) thinning.fraction = 1;
+}
+
+/** Returns the fraction of a key's requests that passed when its last request was screened. */
+export function passingFractionOf({ thinning }: ActiveKey): number {
+  return thinning?.fraction ?? 1;
 }
 
 /** Returns supply ÷ demand, at most 1. */

@@ -17,6 +17,16 @@ export interface OwnWindow {
 
 const NO_WINDOWS: readonly OwnWindow[] = [];
 
+/** How the requests of a key that is over its limit are thinned out. Only allowance/thinning.ts writes it. */
+export interface Thinning {
+  /** The fraction of the requests that passes. */
+  fraction: number;
+  /** Each request adds `fraction` here, and one passes whenever the sum reaches 1. */
+  turn: number;
+  /** The time at which the last request that missed its turn may retry. Infinity if none is waiting. */
+  retryAt: number;
+}
+
 /** Units of other nodes that were not charged, because they exceeded the largest debt of a bucket. */
 export interface Forgiven<Key> {
   readonly units: number;
@@ -25,7 +35,8 @@ export interface Forgiven<Key> {
 }
 
 /**
- * There is one for each busy key, so its fields are flat. Times are in microseconds of the steady clock.
+ * There is one for each busy key, so data that few keys need is created on demand. Times are in microseconds of the
+ * steady clock.
  *
  * `Key` is always `CountedKey`, which cannot be imported here because it refers to this class.
  */
@@ -44,18 +55,11 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
   #roundsWaited = 0;
   #silentSince: number | undefined;
 
+  // Only a key that exceeds its limit uses these.
   #overLimitUntil = Number.NEGATIVE_INFINITY;
-
-  // The state of thinning (allowance/thinning.ts), which is written there and by `Allowance`.
-  /** While the key is over its limit, only this fraction of its requests passes. It is 1 otherwise. */
-  fraction = 1;
-  /** Each such request adds its `fraction` here, and one passes whenever the sum reaches 1. Starts at random. */
-  turn: number | undefined;
-  /** The time at which the last request that missed its turn may retry. Infinity if none is waiting. */
-  retryAt = Number.POSITIVE_INFINITY;
-
-  #forgivenUnits = 0;
-  #forgivenFrom: RegisterOf<Key> | undefined;
+  thinning: Thinning | undefined;
+  /** Kept until a charge fits again, because a higher limit would have room for these units. */
+  #forgiven: Forgiven<Key> | undefined;
 
   /** @param register the open register of this node, if the key was active before. */
   constructor(counted: Key, register: RegisterOf<Key> | undefined) {
@@ -89,10 +93,13 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
     this.#silentSince = now;
   }
 
-  /** Records a round with nothing to publish. Returns the time since the last write, or else the first such round. */
-  recordSilence(now: number): number {
+  /** The time of the last write counts as the start of a silence. Before the first write, this call sets it. */
+  startSilence(now: number): void {
     this.#silentSince ??= now;
-    return now - this.#silentSince;
+  }
+
+  silentForUs(now: number): number {
+    return now - (this.#silentSince ?? now);
   }
 
   /** A key counts as over its limit for a while after each denial, here or on a peer. */
@@ -108,31 +115,25 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
     this.#overLimitUntil = Number.NEGATIVE_INFINITY;
   }
 
-  get hasForgivenUnits(): boolean {
-    return this.#forgivenUnits !== 0;
+  get forgivenUnits(): number {
+    return this.#forgiven?.units ?? 0;
   }
 
   addForgiven(units: number, register: RegisterOf<Key>): void {
-    this.#forgivenUnits += units;
-    this.#forgivenFrom = register;
+    this.#forgiven = { units: this.forgivenUnits + units, register };
   }
 
-  /** Returns the forgiven units and forgets them, so that they can be charged under new limits. */
+  /** Removes and returns the forgiven units. */
   takeForgiven(): Forgiven<Key> | undefined {
-    if (this.#forgivenFrom === undefined) return undefined;
-
-    const forgiven = { units: this.#forgivenUnits, register: this.#forgivenFrom };
-    this.forgetForgiven();
+    const forgiven = this.#forgiven;
+    this.#forgiven = undefined;
     return forgiven;
   }
 
-  forgetForgiven(): void {
-    this.#forgivenUnits = 0;
-    this.#forgivenFrom = undefined;
-  }
-
-  /** For a reset. Unlike `forgetForgiven()`, it keeps the register, so `takeForgiven()` returns an entry of 0 units. */
+  /** A reset clears the forgiven units too. */
   cancelForgiven(): void {
-    this.#forgivenUnits = 0;
+    if (this.#forgiven !== undefined) {
+      this.#forgiven = { ...this.#forgiven, units: 0 };
+    }
   }
 }

@@ -4,7 +4,6 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import type { ActiveKeyOf } from "./active-key.ts";
-import type { Cut } from "./cut.ts";
 import type { RegisterOf } from "./register.ts";
 
 export type Register = RegisterOf<CountedKey>;
@@ -38,23 +37,15 @@ export class CountedKey {
   /** The present register of this node, if it has an open one. */
   own: Register | undefined;
   active: ActiveKey | undefined;
-  /** The units that all resets of the key have cleared. */
-  cleared: Cut | undefined;
   /** Created on demand: for a bucket that several nodes spend, and for any key during a network partition. */
   estimates: KeyEstimates | undefined;
 
-  #resetAt: number | undefined;
   #savedInFile = NO_FILE;
   #spentHere = 0;
 
   constructor(policyName: string, name: string) {
     this.policyName = policyName;
     this.name = name;
-  }
-
-  /** When the last reset was applied here, by the steady clock. */
-  get resetAt(): number | undefined {
-    return this.#resetAt;
   }
 
   /** Units allowed on this node since units of a peer last arrived. The key's `Twin` does not include them. */
@@ -84,12 +75,6 @@ export class CountedKey {
     if (this.estimates !== undefined) {
       this.estimates.twin = undefined;
     }
-  }
-
-  markReset(now: number): void {
-    this.#resetAt = now;
-    this.forgetEstimates();
-    this.active?.cancelForgiven();
   }
 
   /** Call it after a reset or a change of limits, which make all conclusions from the old count wrong. */

@@ -8,8 +8,9 @@ import { LargeMap } from "../../../platform/large-map.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";
 import { ActiveKeyOf } from "./active-key.ts";
 import { type ActiveKey, CountedKey, type KeyEstimates, type Register } from "./counted-key.ts";
-import { type Cut, mergeCuts, type Reset } from "./cut.ts";
+import type { Cut, Reset } from "./cut.ts";
 import type { NodeState } from "./node-state.ts";
+import { ResetHistory } from "./reset-history.ts";
 import type { WindowCount } from "./window-counts.ts";
 
 /** Measured sizes in memory, in bytes. KEY_BYTES does not include the key's name. */
@@ -33,6 +34,7 @@ const RESERVED_ACTIVE_FILL = 0.1;
 
 export class CountedKeys {
   readonly byPolicy = new Map<string, LargeMap<CountedKey>>();
+  readonly resets = new ResetHistory();
   readonly #maxBytes: number;
   readonly #totalUsage: { bytes: number };
   #active: ActiveKey[] = [];
@@ -142,11 +144,11 @@ export class CountedKeys {
   /** Gives a register a new reset, and merges its cut (the totals that it clears) into that of the key. */
   setReset(register: Register, reset: Reset): void {
     const { key } = register;
-    const bytesBefore = measureCut(register.reset?.cut) + measureCut(key.cleared);
+    const bytesBefore = measureCut(register.reset?.cut) + measureCut(this.resets.cutOf(key));
 
     register.reset = reset;
-    key.cleared = mergeCuts(key.cleared, reset.cut);
-    this.#addBytes(measureCut(reset.cut) + measureCut(key.cleared) - bytesBefore);
+    this.resets.addCut(key, reset.cut);
+    this.#addBytes(measureCut(reset.cut) + measureCut(this.resets.cutOf(key)) - bytesBefore);
   }
 
   /** Removes a node's registers that were last written at or before a version. All these writes must have arrived. */
@@ -223,8 +225,9 @@ export class CountedKeys {
     }
 
     const estimatesBytes = key.estimates === undefined ? 0 : ESTIMATES_BYTES;
+    const cutBytes = measureCut(this.resets.cutOf(key));
     this.#size -= 1;
-    this.#addBytes(-(measureKey(key.name) + measureCut(key.cleared) + estimatesBytes));
+    this.#addBytes(-(measureKey(key.name) + cutBytes + estimatesBytes));
   }
 
   #addBytes(bytes: number): void {

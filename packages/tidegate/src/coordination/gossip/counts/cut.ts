@@ -40,6 +40,29 @@ export interface Reset {
   readonly calledAt?: number;
 }
 
+/** A reset that was called on this node. */
+export interface LocalReset extends Reset {
+  readonly calledAt: number;
+}
+
+/** A `WriterCut` with this version clears only the registers that it lists, because versions start at 1. */
+const ONLY_LISTED = 0;
+
+export function isLocalReset(reset: Reset | undefined): reset is LocalReset {
+  return reset?.calledAt !== undefined;
+}
+
+/** Returns the present total of a register, as a copy that later writes do not change. */
+export function totalOf({ id, version, units }: Total): Total {
+  return { id, version, units };
+}
+
+/** Returns a cut that also clears one register of an instance, up to its present total. */
+export function extendCut(cut: Cut, instance: string, register: Total): Cut {
+  const writerCut = { version: ONLY_LISTED, totals: [totalOf(register)] };
+  return mergeCuts(cut, new Map([[instance, writerCut]]));
+}
+
 /** Returns the units of a register that a cut has not cleared; below 0 if more were refunded than allowed since. */
 export function unitsAfter(cut: Cut | undefined, instance: string, total: Total): number {
   const writerCut = cut?.get(instance);

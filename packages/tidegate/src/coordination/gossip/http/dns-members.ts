@@ -47,7 +47,7 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
     }
     if (isClosed) return;
 
-    cancelNextLookup = timer.after(LOOKUP_INTERVAL_MS, () => void lookUp());
+    cancelNextLookup = timer.after(LOOKUP_INTERVAL_MS, lookUp);
 
     // Report only changes, or an outage of DNS would fill the log.
     const hasFailed = error !== undefined;

@@ -213,12 +213,12 @@ function createTransport(state: TransportState, parts: TransportParts): HttpTran
 
     members: () => membership.members(),
     knowsMembers: () => hasFixedMembers || membership.members().length > 0,
-    isRejected: () => membership.members().some((member) => links.find(member)?.isUnlisted),
-    isListening: (peer) => links.find(peer)?.isListening === true,
+    isRejected: () => membership.members().some((member) => links.find(member)?.health.isUnlisted),
+    isListening: (peer) => links.find(peer)?.health.isListening === true,
     whyUnreachable(peer) {
       const link = links.find(peer);
       if (link === undefined) return undefined;
-      return link.reason ?? "the peer has sent no counts lately";
+      return link.health.reason ?? "the peer has sent no counts lately";
     },
 
     request: (peer, body) => links.request(peer, body),

@@ -1,12 +1,13 @@
 // Sends gossip messages to one peer, each as an HTTP request. It has a short queue, a timeout for each request, and a
-// backoff after a failure. A message is never sent again, because later ones repeat its content. The link also records
-// how the last request went, which shows whether the peer is down, slow, or of another cluster.
+// backoff after a failure. A message is never sent again, because later ones repeat its content. The link reports
+// the events of its requests to a PeerHealth, which concludes whether the peer is down, slow, or of another cluster.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import type { Timer } from "../../../ports/timer.ts";
 import { outsideRequest } from "../../../runtime/outside-request.ts";
 import { systemScheduler } from "../../../runtime/system.ts";
-import { NODE_HEADER, STATUS } from "./protocol.ts";
+import { PeerHealth } from "./peer-health.ts";
+import { STATUS } from "./protocol.ts";
 
 /** The maximum length of the queue. The oldest messages are dropped first, because newer ones repeat their content. */
 export const MAX_QUEUE = 8;
@@ -14,14 +15,12 @@ export const MAX_QUEUE = 8;
 export const MAX_IN_FLIGHT = 4;
 /** The timeout of a request, including the time to connect. */
 export const TIMEOUT_MS = 2_000;
-/** Gossip may report a peer as unreachable before TIMEOUT_MS. To explain why, `reason` is set after this silence. */
+/** Gossip may report a peer as unreachable before TIMEOUT_MS. To explain why, a delay this long is recorded. */
 export const QUIET_MS = 500;
 
 /** The backoff doubles with each failure in a row. */
 const MIN_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 1_000;
-
-const MAX_REASON_LENGTH = 200;
 
 /**
  * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it rejected the
@@ -38,19 +37,7 @@ export interface PeerLinkOptions {
 }
 
 export class PeerLink {
-  // What the last request has shown about the peer. Other classes only read these fields.
-  /** Why the last message did not arrive; undefined if it did. */
-  reason: string | undefined;
-  /** The name of the peer's process, from NODE_HEADER of its last response. */
-  name: string | undefined;
-  /** Whether the peer rejected the last message because this node is not among its members. */
-  isUnlisted = false;
-  /**
-   * Whether the peer took the last message, is starting, or keeps a connection open without an answer. The kernel
-   * accepts connections for a process that is busy or paused, but not for one that has ended.
-   */
-  isListening = false;
-
+  readonly health = new PeerHealth();
   readonly #options: PeerLinkOptions;
   readonly #queue: Uint8Array[] = [];
   readonly #inFlight = new Set<Promise<void>>();
@@ -120,21 +107,12 @@ export class PeerLink {
     }
   }
 
-  #handleResponse({ statusCode, statusMessage, headers }: IncomingMessage): void {
+  #handleResponse(response: IncomingMessage): void {
     this.#failuresInRow = 0;
-    this.name = headers[NODE_HEADER] as string | undefined;
-    this.isUnlisted = statusCode === STATUS.unlisted;
+    this.health.recordResponse(response);
 
-    const isReceived = statusCode === STATUS.received;
-    // Without a name, this status comes from a proxy that has no peer behind it.
-    const isStarting = statusCode === STATUS.unavailable && this.name !== undefined;
-    this.isListening = isReceived || isStarting;
-
-    if (isReceived) {
-      this.reason = undefined;
-    } else {
-      this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
-      this.#options.lost(this.isUnlisted ? "unlisted" : "rejected");
+    if (response.statusCode !== STATUS.received) {
+      this.#options.lost(this.health.isUnlisted ? "unlisted" : "rejected");
     }
   }
 
@@ -147,12 +125,12 @@ export class PeerLink {
       let hasTimedOut = false;
 
       const cancelQuiet = timer.after(QUIET_MS, () => {
-        this.reason = describeSilence(request, QUIET_MS);
-        this.isListening = isConnected(request);
+        this.health.recordDelay(describeSilence(request, QUIET_MS));
+        this.health.recordConnection({ isOpen: isConnected(request) });
       });
       const cancelTimeout = timer.after(TIMEOUT_MS, () => {
         hasTimedOut = true;
-        this.isListening = isConnected(request);
+        this.health.recordConnection({ isOpen: isConnected(request) });
         // If this process was busy, an answer may have arrived and not be read yet.
         systemScheduler.afterTick(() => {
           request.destroy(new Error(describeSilence(request, TIMEOUT_MS)));
@@ -167,7 +145,7 @@ export class PeerLink {
         // An error after the response does not undo the delivery.
         if (outcome instanceof Error) outcome = error;
         // After a timeout, the error is our own, and proves nothing about the peer.
-        if (!hasTimedOut) this.isListening = false;
+        if (!hasTimedOut) this.health.recordConnection({ isOpen: false });
       });
       // Wait for "close" even after a response, because only then is the connection free for the next request.
       request.on("close", () => {
@@ -182,9 +160,7 @@ export class PeerLink {
 
   /** Drops all queued messages, and starts a backoff. */
   #handleFailure(error: Error): void {
-    this.isUnlisted = false;
-    // A host with several addresses fails with an AggregateError, which has a code but no message.
-    this.reason = clip(error.message || (error as NodeJS.ErrnoException).code || error.name);
+    this.health.recordFailure(error);
     this.#options.lost("unreachable");
     this.#dropQueue();
 
@@ -212,10 +188,4 @@ function isConnected(request: ClientRequest): boolean {
 
 function describeSilence(request: ClientRequest, ms: number): string {
   return `no ${isConnected(request) ? "answer" : "connection"} within ${ms} ms`;
-}
-
-/** Shortens text that another machine may have written, for a line of the log. */
-function clip(text: string): string {
-  if (text.length <= MAX_REASON_LENGTH) return text;
-  return `${text.slice(0, MAX_REASON_LENGTH - "...".length)}...`;
 }

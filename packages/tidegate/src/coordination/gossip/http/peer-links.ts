@@ -78,7 +78,7 @@ export class PeerLinks {
 
   /** Whether the process with this name has responded on one of the links. */
   hasHeardFrom(name: string): boolean {
-    return [...this.#links.values()].some((link) => link.name === name);
+    return [...this.#links.values()].some((link) => link.health.name === name);
   }
 
   /** Replaces the certificates. The agent reuses no connection with the old ones, so those fall idle and close. */
@@ -153,9 +153,8 @@ function createAgent(tls: PeerTls | undefined): Agent {
   if (tls === undefined) return new Agent(pooling);
 
   const { cert, key, ca, name } = tls;
-  // Without a name, Node expects the peer's host in its certificate.
-  const servername = name === undefined ? {} : { servername: name };
   // `ca` may be an intermediate authority.
   const trust = { ca, rejectUnauthorized: true, allowPartialTrustChain: true };
-  return new SecureAgent({ ...pooling, cert, key, ...servername, ...trust });
+  // If `name` is undefined, Node expects the peer's host in its certificate.
+  return new SecureAgent({ ...pooling, ...trust, cert, key, servername: name });
 }

@@ -5,7 +5,7 @@
 // So a congested peer gets one request at a time. As in TCP Vegas, the sign of congestion is a round trip that exceeds
 // the shortest one, so a peer that is merely far away is not affected.
 
-import { LARGE_ANSWER_BYTES } from "./request-queue.ts";
+import { LARGE_ANSWER_BYTES } from "./expected-answers.ts";
 
 /** A peer counts as congested for this many times the queueing delay of an answer. */
 const CONGESTED_PER_DELAY = 4;

@@ -111,7 +111,7 @@ function resumeWindow(
 ): OwnWindow | undefined {
   if (register === undefined) return undefined;
   const reported =
-    register.windows[findLimit(register.ids, "windows", limits, limits.indexOf(limit))];
+    register.windows[findLimit(register.terms.ids, "windows", limits, limits.indexOf(limit))];
   if (reported === undefined) return undefined;
 
   const { units } = register;

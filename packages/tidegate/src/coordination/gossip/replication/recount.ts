@@ -35,10 +35,10 @@ export function recountAfterReset(
   write: ResettingWrite,
   moment: Moment,
 ): Charge[] {
-  const { store, cluster } = context;
+  const { store, keys, cluster } = context;
   const { register, policy } = write;
   const { key } = register;
-  key.markReset(moment.steadyNow);
+  keys.resets.markApplied(key, moment.steadyNow);
 
   // Totals do not show how far a bucket has refilled: of 5 units after the cut, 3 may be back already. So each bucket
   // is charged at most the units that it would have in use now, if there had been no refunds.
@@ -73,6 +73,7 @@ function listChargesAfterCut(
   { register: written, previous, policy }: ResettingWrite,
 ): { charges: Charge[]; refunded: number } {
   const { key } = written;
+  const cut = context.keys.resets.cutOf(key);
 
   // The latest units of this node are in no register yet, so no cut can include them.
   const unpublished = key.active?.unpublished ?? 0;
@@ -83,7 +84,7 @@ function listChargesAfterCut(
     if (!sharesCount(context, policy, register.node)) continue;
 
     const total = register === written ? previous : register;
-    const afterNewCut = unitsAfter(key.cleared, register.node.instance, total);
+    const afterNewCut = unitsAfter(cut, register.node.instance, total);
     const afterOldCut = unitsAfter(previous.cleared, register.node.instance, total);
     charges.push({ source: register, units: afterNewCut });
     refunded += Math.max(-afterNewCut, -afterOldCut, 0);

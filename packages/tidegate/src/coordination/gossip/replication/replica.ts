@@ -11,6 +11,7 @@ import type { Register } from "../counts/counted-key.ts";
 import type { CountedKeys } from "../counts/counted-keys.ts";
 import type { Cut, Total } from "../counts/cut.ts";
 import { NodeState } from "../counts/node-state.ts";
+import { termsOf } from "../counts/register-terms.ts";
 import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
 import type { Delta, DigestEntry, Message, ReceivedRegister } from "../wire/message.ts";
 import type { PageHead } from "../wire/state-page.ts";
@@ -333,7 +334,7 @@ export class Replica {
       id,
       version: register.version,
       units: register.units,
-      cleared: register.key.cleared,
+      cleared: keys.resets.cutOf(register.key),
       isInitial: names !== undefined && this.catchUp.lacksCounts,
     };
     node.recordWrite(register, version);
@@ -353,8 +354,9 @@ export class Replica {
   #copyValues(register: Register, received: ReceivedRegister, now: number): void {
     const { names, levels, reset } = received;
     register.version = names?.version ?? received.version;
-    register.life = names?.life ?? register.life;
-    register.ids = names?.ids ?? register.ids;
+    if (names !== undefined) {
+      register.terms = termsOf(names.ids, names.life);
+    }
     register.updatedAt = now - received.ageUs;
     register.units = received.units;
     register.demand = received.demand;

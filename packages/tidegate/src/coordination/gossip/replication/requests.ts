@@ -11,6 +11,7 @@
 import type { Timer } from "../../../ports/timer.ts";
 import type { CheckedGossip } from "../gossip-options.ts";
 import { Congestion } from "./congestion.ts";
+import { ExpectedAnswers } from "./expected-answers.ts";
 import { RequestQueue } from "./request-queue.ts";
 
 export interface RequestsOptions {
@@ -33,6 +34,7 @@ const MAX_FOLLOW_UPS = 16;
 const ASK_AGAIN_US = 50_000;
 
 export class Requests {
+  readonly answers: ExpectedAnswers;
   /** Passes the addresses of a round to `ask()`, at its own pace. */
   readonly queue: RequestQueue;
   readonly #options: RequestsOptions;
@@ -45,12 +47,15 @@ export class Requests {
   constructor(options: RequestsOptions) {
     const { gossip, timer, steady } = options;
     this.#options = options;
-    this.queue = new RequestQueue({
-      timer,
+    this.answers = new ExpectedAnswers({
       steady,
-      send: (address) => this.ask(address),
       timeoutMs: gossip.intervalMs / gossip.fanout,
       maxTimeoutMs: MAX_TIMEOUT_ROUNDS * gossip.intervalMs,
+    });
+    this.queue = new RequestQueue({
+      timer,
+      answers: this.answers,
+      send: (address) => this.ask(address),
     });
   }
 
@@ -64,7 +69,7 @@ export class Requests {
   ask(address: string): void {
     if (this.#isHeldBack(address)) return;
 
-    this.queue.expectAnswer(address);
+    this.answers.expect(address);
     this.startWaitingFor(address);
     this.#send(address);
   }

@@ -102,7 +102,7 @@ function correctCount(state: KeyState, theirCount: KeyCount, batch: Batch): KeyC
   });
 
   // Only the units after the cut, the totals that all resets of the key have cleared, count.
-  const cut = record?.cleared;
+  const cut = record === undefined ? undefined : batch.context.keys.resets.cutOf(record);
   const unitsOf = ({ node }: Register, total: Total | undefined) => {
     return total === undefined ? 0 : unitsAfter(cut, node.instance, total);
   };

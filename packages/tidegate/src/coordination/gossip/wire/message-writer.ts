@@ -141,11 +141,11 @@ export class MessageWriter {
   /** Writes the latest values of a register, as its log entry with this version. */
   #writeRegister(register: Register, version: number): void {
     const writer = this.#writer;
-    const { id, key, limitCount, reset, windows } = register;
+    const { id, key, limitCount, terms, reset, windows } = register;
 
     const isFirstWrite = id === version;
     const hasAge = isFirstWrite || this.#now - register.updatedAt > MIN_SENT_AGE_US;
-    const hasIds = isFirstWrite && register.ids.text !== "";
+    const hasIds = isFirstWrite && terms.ids.text !== "";
     const hasWindows = windows.length > 0;
     const hasReset = reset !== undefined && this.#mayPeerLackReset(register.node, reset.version);
     writer.byte(
@@ -161,9 +161,9 @@ export class MessageWriter {
       writer.string(key.name);
       // Even a first entry carries the latest values. This tells their version.
       writer.number(register.version - version);
-      writer.byte(register.life);
+      writer.byte(terms.life);
     }
-    if (hasIds) writer.repeatedString(register.ids.text);
+    if (hasIds) writer.repeatedString(terms.ids.text);
     if (hasAge) writer.number(this.#ageMs(register.updatedAt));
 
     writer.signed(clampUnits(register.units));

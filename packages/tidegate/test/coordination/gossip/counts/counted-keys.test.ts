@@ -22,7 +22,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     startWindows(context, key, policy);
     // Fractions take more memory than small integers.
     key.markOverLimit(0.5);
-    Object.assign(key, { turn: 0.5, retryAt: 0.5 });
+    key.thinning = { fraction: 1, turn: 0.5, retryAt: 0.5 };
     Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });
   }
   const ratio = (heapUsed() - before.real) / (keys.bytes - before.counted);

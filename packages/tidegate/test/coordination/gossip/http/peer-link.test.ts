@@ -186,7 +186,7 @@ test("an answer that arrived in time counts, even if the process was too busy to
   await send("2");
   answers[1]!.writeHead(204).end();
   await link.idle();
-  assert.deepEqual([lost, connections(), link.reason], [[], 1, undefined]);
+  assert.deepEqual([lost, connections(), link.health.reason], [[], 1, undefined]);
 });
 
 test("an answer without an end counts as an answer, and frees its slot after the timeout", async (context) => {
@@ -202,7 +202,7 @@ test("an answer without an end counts as an answer, and frees its slot after the
   assert.deepEqual(new Set(lost), new Set(["rejected"]), "200 is not 204");
   answers.at(-1)!.writeHead(204).end();
   await link.idle();
-  assert.equal(link.reason, undefined);
+  assert.equal(link.health.reason, undefined);
 });
 
 test("a frozen peer counts as listening until its port is closed", async (context) => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { ExpectedAnswers } from "../../../../src/coordination/gossip/replication/expected-answers.ts";
 import { RequestQueue } from "../../../../src/coordination/gossip/replication/request-queue.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
 import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
@@ -22,10 +23,13 @@ function createRequests() {
   const asked: string[] = [];
   let now = 0;
   let due: { readonly at: number; readonly run: () => void }[] = [];
-  const requests: RequestQueue = new RequestQueue({
+  const answers = new ExpectedAnswers({
     steady: () => 1_000 * now,
     timeoutMs: TIMEOUT_MS,
     maxTimeoutMs: MAX_TIMEOUT_MS,
+  });
+  const requests = new RequestQueue({
+    answers,
     timer: {
       after(ms, run) {
         const entry = { at: now + ms, run };
@@ -37,54 +41,54 @@ function createRequests() {
     },
     send(address) {
       asked.push(address);
-      requests.expectAnswer(address);
+      answers.expect(address);
     },
   });
-  requests.recordAnswer("before", LARGE_BYTES);
+  answers.record("before", LARGE_BYTES);
   const pass = (ms: number) => {
     now += ms;
     const over = due.filter(({ at }) => at <= now);
     due = due.filter(({ at }) => at > now);
     for (const { run } of over) run();
   };
-  return { requests, asked, pass, timers: () => due.length };
+  return { requests, answers, asked, pass, timers: () => due.length };
 }
 
 test("the next peer is queried after the previous one has answered", () => {
-  const { requests, asked, pass, timers } = createRequests();
+  const { requests, answers, asked, pass, timers } = createRequests();
   requests.start(["a", "b"], ROUND_MS);
-  assert.deepEqual([asked, requests.isBusy], [["a"], true]);
+  assert.deepEqual([asked, answers.isLargeOneInFlight], [["a"], true]);
   requests.sendNext();
   assert.deepEqual(asked, ["a"], "another message is no answer");
-  requests.recordAnswer("a", LARGE_BYTES);
-  assert.equal(requests.isBusy, false);
+  answers.record("a", LARGE_BYTES);
+  assert.equal(answers.isLargeOneInFlight, false);
   requests.sendNext();
   assert.deepEqual(asked, ["a", "b"]);
-  requests.recordAnswer("b", LARGE_BYTES);
+  answers.record("b", LARGE_BYTES);
   requests.sendNext();
   pass(1_000);
   assert.deepEqual([asked, timers()], [["a", "b"], 0]);
 });
 
 test("with small messages all peers are queried at once, until a large message arrives", () => {
-  const { requests, asked } = createRequests();
-  for (let message = 0; message < 40; message += 1) requests.recordAnswer("before", 500);
+  const { requests, answers, asked } = createRequests();
+  for (let message = 0; message < 40; message += 1) answers.record("before", 500);
   requests.start(["a", "b"], ROUND_MS);
-  assert.deepEqual([asked, requests.isBusy], [["a", "b"], false]);
-  requests.recordAnswer("a", LARGE_BYTES);
-  assert.equal(requests.isBusy, true, "b has not answered");
+  assert.deepEqual([asked, answers.isLargeOneInFlight], [["a", "b"], false]);
+  answers.record("a", LARGE_BYTES);
+  assert.equal(answers.isLargeOneInFlight, true, "b has not answered");
   requests.start(["c", "d"], ROUND_MS);
   assert.deepEqual(asked, ["a", "b"]);
 });
 
 test("a round waits for an answer only until the timeout", () => {
-  const { requests, asked, pass } = createRequests();
+  const { requests, answers, asked, pass } = createRequests();
   requests.start(["a", "b", "c"], ROUND_MS);
   pass(TIMEOUT_MS - 1);
   assert.deepEqual(asked, ["a"]);
   pass(1);
   assert.deepEqual(asked, ["a", "b"]);
-  requests.recordAnswer("a", LARGE_BYTES);
+  answers.record("a", LARGE_BYTES);
   requests.sendNext();
   assert.deepEqual(asked, ["a", "b"], "b has not answered");
   pass(TIMEOUT_MS);
@@ -100,12 +104,12 @@ test("if no peer answers, all of them are still queried before the end of the ro
 });
 
 test("a peer that repeatedly announces a large answer delays others only once", () => {
-  const { requests, asked, pass } = createRequests();
-  requests.expectAnswer("stranger:0");
+  const { requests, answers, asked, pass } = createRequests();
+  answers.expect("stranger:0");
   requests.start(["a"], ROUND_MS);
   for (let turn = 1; turn <= TIMEOUT_MS; turn += 1) {
     assert.deepEqual(asked, []);
-    requests.expectAnswer(`stranger:${turn}`);
+    answers.expect(`stranger:${turn}`);
     requests.sendNext();
     pass(1);
   }
@@ -113,18 +117,18 @@ test("a peer that repeatedly announces a large answer delays others only once", 
 });
 
 test("with slow answers, several peers are queried in parallel, up to a maximum", () => {
-  const { requests, asked, pass } = createRequests();
+  const { requests, answers, asked, pass } = createRequests();
   const answerAfter = (ms: number, times: number) => {
     for (let time = 0; time < times; time += 1) {
-      requests.expectAnswer("slow");
+      answers.expect("slow");
       pass(ms);
-      requests.recordAnswer("slow", LARGE_BYTES);
+      answers.record("slow", LARGE_BYTES);
     }
   };
   answerAfter(40, 20);
   requests.start(["slow", "b"], ROUND_MS);
   pass(TIMEOUT_MS + 5);
-  assert.deepEqual([asked, requests.isBusy], [["slow"], true]);
+  assert.deepEqual([asked, answers.isLargeOneInFlight], [["slow"], true]);
   pass(3 * 40 - TIMEOUT_MS);
   assert.deepEqual(asked, ["slow", "b"]);
   answerAfter(1_000, 20);
@@ -133,7 +137,7 @@ test("with slow answers, several peers are queried in parallel, up to a maximum"
   assert.deepEqual(asked, ["slow", "b", "slow"]);
   pass(1);
   assert.deepEqual(asked, ["slow", "b", "slow", "c"]);
-  requests.recordAnswer("c", LARGE_BYTES);
+  answers.record("c", LARGE_BYTES);
   answerAfter(1, 40);
   requests.start(["d", "e"], ROUND_MS);
   pass(TIMEOUT_MS);
@@ -141,18 +145,18 @@ test("with slow answers, several peers are queried in parallel, up to a maximum"
 });
 
 test("an announced answer that does not arrive is dropped after a while", () => {
-  const { requests, pass } = createRequests();
-  requests.expectAnswer("a");
+  const { answers, pass } = createRequests();
+  answers.expect("a");
   pass(TIMEOUT_MS - 1);
-  assert.equal(requests.isBusy, true);
+  assert.equal(answers.isLargeOneInFlight, true);
   pass(1);
-  assert.equal(requests.isBusy, false);
+  assert.equal(answers.isLargeOneInFlight, false);
 });
 
 test("a round starts with its own peers, and a stopped one queries none", () => {
-  const { requests, asked, pass, timers } = createRequests();
+  const { requests, answers, asked, pass, timers } = createRequests();
   requests.start(["a", "b", "c"], ROUND_MS);
-  requests.recordAnswer("a", LARGE_BYTES);
+  answers.record("a", LARGE_BYTES);
   requests.start(["d", "e"], ROUND_MS);
   assert.deepEqual(asked, ["a", "d"]);
   requests.stop();
