@@ -39,7 +39,7 @@ export { FailureAnswers } from "../coordination/central/fallback/failure-answers
 export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
 export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
 export { PendingCall } from "../coordination/central/queue/pending-call.ts";
-export type { Timing } from "../coordination/central/queue/tick-context.ts";
+export type { Timing } from "../coordination/central/queue/cohort-context.ts";
 export { Timeout } from "../coordination/central/queue/timeout.ts";
 export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
 export type { PolicyStore } from "../ports/store.ts";

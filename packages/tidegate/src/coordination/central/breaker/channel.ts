@@ -7,7 +7,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 import { CallQueue, type CallQueueOptions, type QueuedKind } from "../queue/call-queue.ts";
-import type { Breaker, Timing } from "../queue/tick-context.ts";
+import type { Breaker, Timing } from "../queue/cohort-context.ts";
 import { Timeout } from "../queue/timeout.ts";
 
 export interface ChannelOptions

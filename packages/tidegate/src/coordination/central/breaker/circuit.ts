@@ -13,7 +13,7 @@ import { type TidegateError, unavailable } from "../../../errors.ts";
 import type { Random } from "../../../ports/random.ts";
 import type { CircuitState, InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { CallQueue } from "../queue/call-queue.ts";
-import type { Breaker } from "../queue/tick-context.ts";
+import type { Breaker } from "../queue/cohort-context.ts";
 import { Channel, type ChannelOptions } from "./channel.ts";
 import { Diagnosis, type Explanation } from "./diagnosis.ts";
 import { FailureRate } from "./failure-rate.ts";

@@ -11,7 +11,7 @@ import { reasonOf } from "../../../errors.ts";
 import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
-import type { SymptomLog, Timing } from "../queue/tick-context.ts";
+import type { SymptomLog, Timing } from "../queue/cohort-context.ts";
 import { NoAnswerError } from "../queue/timeout.ts";
 import type { FailureRate } from "./failure-rate.ts";
 import { FailureReport } from "./failure-report.ts";

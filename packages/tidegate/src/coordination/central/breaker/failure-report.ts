@@ -9,7 +9,7 @@
 
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import type { InternalTelemetry } from "../../../ports/telemetry.ts";
-import type { Timing } from "../queue/tick-context.ts";
+import type { Timing } from "../queue/cohort-context.ts";
 
 /** How long failures are collected before their report. */
 const COLLECT_MS = 1_500;

@@ -8,7 +8,7 @@
 import { reasonOf } from "../../../errors.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
-import type { Timing } from "../queue/tick-context.ts";
+import type { Timing } from "../queue/cohort-context.ts";
 import { NoAnswerError, type TimedCall, withinTimeout } from "../queue/timeout.ts";
 
 const MAX_UNANSWERED_PINGS = 8;

@@ -9,7 +9,7 @@ import type { Random } from "../../../ports/random.ts";
 import type { RemoteStore, RosterCounts } from "../../../ports/shared-store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
 import { createSystemId } from "../../../runtime/system.ts";
-import type { Timing } from "../queue/tick-context.ts";
+import type { Timing } from "../queue/cohort-context.ts";
 import { type TimedCall, withinTimeout } from "../queue/timeout.ts";
 import { ANNOUNCE_MS, GONE_MS, MIN_JITTER, NodeCount } from "./node-count.ts";
 

@@ -20,7 +20,7 @@ import {
   PendingCall,
 } from "./pending-call.ts";
 import { SendWindow, type SendWindowOptions } from "./send-window.ts";
-import type { Load } from "./tick-context.ts";
+import type { Load } from "./cohort-context.ts";
 import type { Timeout } from "./timeout.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
 

@@ -10,7 +10,7 @@
 
 import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../../errors.ts";
 import type { Awaitable, Thenable } from "../../../ports/awaitable.ts";
-import type { Tick } from "./tick.ts";
+import type { Tick } from "./cohort.ts";
 import type { Timeout } from "./timeout.ts";
 import type { Position } from "./waiting-calls.ts";
 

@@ -2,7 +2,7 @@
 // This file notices if it falls silent instead. One timer serves thousands of waiting groups of calls.
 
 import { afterSteps } from "../../../ports/timer.ts";
-import { busyAnswersOf, isBusySince, type Load, type Timing } from "./tick-context.ts";
+import { busyAnswersOf, isBusySince, type Load, type Timing } from "./cohort-context.ts";
 
 export interface SilenceListener {
   /** Called after each whole timeout in which the store was not busy. */

@@ -5,8 +5,8 @@ import { isBug, reasonOf } from "../../../errors.ts";
 import { withResolvers } from "../../../platform/es2024.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { SilenceWatch } from "./silence-watch.ts";
-import { Tick, type TickContext } from "./tick.ts";
-import type { Breaker, Load, Timing } from "./tick-context.ts";
+import { Tick, type TickContext } from "./cohort.ts";
+import type { Breaker, Load, Timing } from "./cohort-context.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {

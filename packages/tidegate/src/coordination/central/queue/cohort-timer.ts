@@ -10,7 +10,7 @@
 // on, and only onDeadline() is called.
 
 import { STEPS } from "../../../ports/timer.ts";
-import type { Timing } from "./tick-context.ts";
+import type { Timing } from "./cohort-context.ts";
 
 interface TimerContext extends Timing {
   readonly timeoutMs: number;

@@ -21,8 +21,8 @@ import {
   isBusySince,
   type Load,
   type Timing,
-} from "./tick-context.ts";
-import { TickTimer, type TimerListener } from "./tick-timer.ts";
+} from "./cohort-context.ts";
+import { TickTimer, type TimerListener } from "./cohort-timer.ts";
 
 /** More calls than this in one tick are a batch, such as a job that checks all its recipients. */
 const BATCH_CALLS = 500;
