@@ -1,5 +1,5 @@
-// What the resets of each key have left behind. Few keys are ever reset, so this is kept beside their records instead of
-// in them, and goes when a record is garbage-collected.
+// The traces of each key's resets. Few keys are ever reset, so these are kept beside the keys' records instead of in
+// them. An entry goes when its record is garbage-collected.
 
 import type { CountedKey } from "./counted-key.ts";
 import { type Cut, mergeCuts } from "./cut.ts";

@@ -10,6 +10,7 @@
 import type { Register } from "../counts/counted-key.ts";
 import type { CountedKeys } from "../counts/counted-keys.ts";
 import type { Cut, Total } from "../counts/cut.ts";
+import { NO_IDS } from "../counts/limit-ids.ts";
 import { NodeState } from "../counts/node-state.ts";
 import { termsOf } from "../counts/register-terms.ts";
 import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
@@ -355,7 +356,7 @@ export class Replica {
     const { names, levels, reset } = received;
     register.version = names?.version ?? received.version;
     if (names !== undefined) {
-      register.terms = termsOf(names.ids, names.life);
+      register.terms = termsOf(names.ids ?? NO_IDS, names.life);
     }
     register.updatedAt = now - received.ageUs;
     register.units = received.units;
