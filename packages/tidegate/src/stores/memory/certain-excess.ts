@@ -37,32 +37,54 @@ interface Addition {
   readonly amount: number;
 }
 
-/** Tallies a denial if it rests on a guess. Returns whether the key has certainly exceeded one of its limits. */
-export function recordDenial(steps: KeySteps, { part, state: keyState, waits }: Denial): boolean {
-  const { now } = keyState;
+/** What one limit shows about an excess: nothing if it had room, or that its denial is certain or rests on a guess. */
+type Evidence =
+  | { readonly kind: "none" }
+  | { readonly kind: "certain" }
+  | { readonly kind: "guess"; readonly addition: Addition; readonly limit: number };
 
-  const isExceededByLimit = mapLimits(part.policy.limits, keyState, (limit, state) => {
-    const hasDenied = !limit.soft && waits[state.index] !== 0;
-    if (!hasDenied) return false;
-    // The slots of a leaky bucket and the permits in use are no estimates.
-    if (!takesBack(limit)) return true;
+const NO_EVIDENCE: Evidence = { kind: "none" };
+const CERTAIN: Evidence = { kind: "certain" };
 
-    const heldUnits = sumHeldUnits(
-      steps.ledgers.holdsOf(part, now),
-      now,
-      periodStartOf(limit, state),
-    );
-    const { cost } = part;
-    const addition =
-      additionIfDeniedByHolds(limit, state, cost, heldUnits) ??
-      additionIfDeniedByWeighting(limit, state, cost, heldUnits);
-    const restsOnGuess = addition !== undefined;
-    if (!restsOnGuess) return true;
+/** Adds a denial to the tallies of its guesses. Returns whether the key has certainly exceeded one of its limits. */
+export function tallyAndJudgeDenial(steps: KeySteps, denial: Denial): boolean {
+  const { part, state: keyState } = denial;
+  const evidenceByLimit = mapLimits(part.policy.limits, keyState, (limit, state) =>
+    findEvidence(steps, denial, limit, state),
+  );
 
-    const total = addToTally(steps, part, addition, now);
-    return total > limit.limit;
-  });
-  return isExceededByLimit.includes(true);
+  // Every tally must be updated, so do not stop at the first excess.
+  let isCertain = false;
+  for (const evidence of evidenceByLimit) {
+    if (evidence.kind === "certain") {
+      isCertain = true;
+    } else if (evidence.kind === "guess") {
+      const total = addToTally(steps, part, evidence.addition, keyState.now);
+      isCertain ||= total > evidence.limit;
+    }
+  }
+  return isCertain;
+}
+
+function findEvidence(
+  { ledgers }: KeySteps,
+  { part, waits }: Denial,
+  limit: CompiledLimit,
+  state: State,
+): Evidence {
+  const hasDenied = !limit.soft && waits[state.index] !== 0;
+  if (!hasDenied) return NO_EVIDENCE;
+
+  // A leaky bucket or a concurrency limit takes no units back at a settlement, so its count contains no estimates.
+  const mayContainEstimates = takesBack(limit);
+  if (!mayContainEstimates) return CERTAIN;
+
+  const holds = ledgers.holdsOf(part, state.now);
+  const heldUnits = sumHeldUnits(holds, state.now, periodStartOf(limit, state));
+  const addition =
+    additionIfDeniedByHolds(limit, state, part.cost, heldUnits) ??
+    additionIfDeniedByWeighting(limit, state, part.cost, heldUnits);
+  return addition === undefined ? CERTAIN : { kind: "guess", addition, limit: limit.limit };
 }
 
 /** For a cost that would fit without the held units. It may be an estimate too, so this tally counts requests. */

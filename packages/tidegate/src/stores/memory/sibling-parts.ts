@@ -7,7 +7,7 @@ import type { State } from "../../algorithms/state/state.ts";
 import { groupBy } from "../../platform/es2024.ts";
 import { nameOfKey } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
-import { recordDenial } from "./certain-excess.ts";
+import { tallyAndJudgeDenial } from "./certain-excess.ts";
 import type { KeySteps } from "./key-steps.ts";
 import { isShared } from "./tables/key-space.ts";
 import type { KeyLocation } from "./tables/policy-tables.ts";
@@ -65,7 +65,7 @@ function blockOnCertainExcess(
   // Each denial must be recorded, so do not stop at the first excess.
   let isCertain = false;
   for (const sibling of blockable) {
-    const hasExceeded = recordDenial(steps, sibling);
+    const hasExceeded = tallyAndJudgeDenial(steps, sibling);
     isCertain ||= hasExceeded;
   }
   if (!isCertain) return [];
