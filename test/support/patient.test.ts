@@ -23,7 +23,7 @@ test("an extended timeout of 1 s lasts 30 s", (t) => {
     scheduler,
     store: { connecting: () => undefined },
   };
-  new Timeout(1_000, timing).presentTick().add({ hasQueued: false, giveUp() {} });
+  new Timeout(1_000, timing).openCohort().add({ hasQueued: false, giveUp() {} });
   turns[0]!();
   assert.equal(totalMs, 30_000);
 });

@@ -12,6 +12,7 @@ import { invalid } from "../options/problem.ts";
 import { memoize } from "../platform/memoize.ts";
 import type { SteadyClock } from "../ports/clock.ts";
 import type { RemoteStore, SharedStore, SharedStoreOptions } from "../ports/shared-store.ts";
+import type { StoreContext } from "../ports/store.ts";
 import type { InternalTelemetry } from "../ports/telemetry.ts";
 import { defaultMaxBytes } from "../runtime/system.ts";
 import { type OutageMessages, withWarnings } from "../runtime/warnings.ts";
@@ -23,7 +24,10 @@ export interface ShareOptions
     Partial<Pick<SharedStore, "defaults" | "link">> {
   /** The warnings at the start and the end of an outage. Default: those for Redis. */
   readonly messages?: OutageMessages;
-  /** Returns the remote store for a new limiter. Pass it if `remote` may have been closed and replaced by then. */
+  /**
+   * Returns the remote store for a new limiter. Pass it if `remote` may have been closed and replaced by then. The
+   * replacement must have the same settings, because facts such as `isServerless` are still read from `remote`.
+   */
   readonly current?: () => RemoteStore;
 }
 
@@ -31,7 +35,7 @@ export interface ShareOptions
 const NO_HOOKS = {};
 
 export function shareStore(remote: RemoteStore, options: ShareOptions = {}): SharedStore {
-  const { defaults = {}, link, messages, current: currentRemote = () => remote } = options;
+  const { defaults = {}, link, messages, current = () => remote } = options;
   const cacheDenials = validateFlag("cacheDenials", options.cacheDenials ?? true);
 
   // Limiters with the same hooks get the same telemetry, so that the hooks receive each event of the store once.
@@ -39,29 +43,51 @@ export function shareStore(remote: RemoteStore, options: ShareOptions = {}): Sha
     withWarnings(hooks, clock, messages),
   );
 
-  const open: SharedStore["open"] = (context) => {
-    // Both coordinations of a limiter use one GuardedStore, so that they share their circuits and queues.
-    let guarded: GuardedStore | undefined;
-
-    return (coordination) => {
-      if (coordination === "hybrid" && remote.isServerless) rejectHybrid();
-
-      guarded ??= new GuardedStore({ ...context, store: currentRemote(), cacheDenials });
-      if (coordination === "central") return guarded;
-
-      const { maxBytes = defaultMaxBytes() } = context;
-      return new CreditStore({ ...context, maxBytes, store: guarded });
-    };
-  };
-
   return {
     isShared: true,
     remote,
     defaults,
     link,
     telemetryOf: (hooks, clock) => telemetryOf(hooks ?? NO_HOOKS, clock),
-    open,
+    open(context) {
+      const coordinations = new Coordinations(context, { current, cacheDenials });
+      return (coordination) => {
+        if (coordination === "central") return coordinations.central();
+        if (remote.isServerless) rejectHybrid();
+        return coordinations.createHybrid();
+      };
+    },
   };
+}
+
+interface CoordinationsOptions {
+  /** Returns the remote store as it is now. It is called once, when the first policy of the limiter needs it. */
+  readonly current: () => RemoteStore;
+  readonly cacheDenials: boolean;
+}
+
+/** The stores of one limiter. Both coordinations use one GuardedStore, so that they share their circuits and queues. */
+class Coordinations {
+  readonly #context: StoreContext;
+  readonly #options: CoordinationsOptions;
+  #guarded: GuardedStore | undefined;
+
+  constructor(context: StoreContext, options: CoordinationsOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  central(): GuardedStore {
+    const { current, cacheDenials } = this.#options;
+    this.#guarded ??= new GuardedStore({ ...this.#context, store: current(), cacheDenials });
+    return this.#guarded;
+  }
+
+  createHybrid(): CreditStore {
+    const store = this.central();
+    const { maxBytes = defaultMaxBytes() } = this.#context;
+    return new CreditStore({ ...this.#context, maxBytes, store });
+  }
 }
 
 function rejectHybrid(): never {

@@ -37,9 +37,9 @@ export {
 export { Circuit } from "../coordination/central/breaker/circuit.ts";
 export { FailureAnswers } from "../coordination/central/fallback/failure-answers.ts";
 export { CallQueue, type QueuedKind } from "../coordination/central/queue/call-queue.ts";
+export type { Timing } from "../coordination/central/queue/cohort-context.ts";
 export { PatientReads } from "../coordination/central/queue/patient-reads.ts";
 export { PendingCall } from "../coordination/central/queue/pending-call.ts";
-export type { Timing } from "../coordination/central/queue/cohort-context.ts";
 export { Timeout } from "../coordination/central/queue/timeout.ts";
 export { isConnectTimeout, isUnavailable, OVERLOADED } from "../errors.ts";
 export type { PolicyStore } from "../ports/store.ts";

@@ -126,7 +126,7 @@ export class Payments {
     const now = this.#options.clock.steady();
     for (const account of accounts) {
       if (account.isBackingOff(now)) this.payLater(account);
-      else void this.#pay(account, now);
+      else this.#pay(account, now);
     }
   }
 
@@ -137,7 +137,7 @@ export class Payments {
 
     for (const account of this.#toFlush) {
       if (store.route(account).isUnreachable) this.flushLater(account);
-      else void this.#pay(account, clock.steady());
+      else this.#pay(account, clock.steady());
     }
   }
 

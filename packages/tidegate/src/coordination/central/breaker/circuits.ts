@@ -84,7 +84,9 @@ export class Circuits {
     if (this.#isStopped) circuit.stop();
 
     this.#all.push(circuit);
-    this.#byServer.set(server, [...(this.#byServer.get(server) ?? []), circuit]);
+    // Read the list again, because the eviction may have changed it.
+    const remaining = this.#byServer.get(server) ?? [];
+    this.#byServer.set(server, [...remaining, circuit]);
     return circuit;
   }
 

@@ -9,7 +9,8 @@ import { reasonOf } from "../../../errors.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
 import type { Timing } from "../queue/cohort-context.ts";
-import { NoAnswerError, type TimedCall, withinTimeout } from "../queue/timeout.ts";
+import { type TimedCall, withinTimeout } from "../queue/timed-call.ts";
+import { NoAnswerError } from "../queue/timeout.ts";
 
 const MAX_UNANSWERED_PINGS = 8;
 /** With that many pings unanswered, only one probe in this many is sent. */
@@ -56,14 +57,14 @@ export class Prober {
 
   probeAfter(delayMs: number): void {
     if (this.#isStopped) return;
-    this.#cancelTimer = this.#options.timer.after(delayMs, () => void this.#probe(), BACKGROUND);
+    this.#cancelTimer = this.#options.timer.after(delayMs, () => this.#probe(), BACKGROUND);
   }
 
   /** Sends the planned probe without waiting for its timer. */
   probeNow(): void {
     if (this.#isStopped) return;
     this.#cancelTimer?.();
-    void this.#probe();
+    this.#probe();
   }
 
   /** Ends the probe in flight, and sends no further ones. */

@@ -10,7 +10,7 @@ import type { RemoteStore, RosterCounts } from "../../../ports/shared-store.ts";
 import { BACKGROUND } from "../../../ports/timer.ts";
 import { createSystemId } from "../../../runtime/system.ts";
 import type { Timing } from "../queue/cohort-context.ts";
-import { type TimedCall, withinTimeout } from "../queue/timeout.ts";
+import { type TimedCall, withinTimeout } from "../queue/timed-call.ts";
 import { ANNOUNCE_MS, GONE_MS, MIN_JITTER, NodeCount } from "./node-count.ts";
 
 /** A client that the application provides may queue an announcement for long, or lose its answer. */
@@ -130,13 +130,15 @@ export class LiveNodes {
     this.#cancelStep = () => {
       isCancelled = true;
     };
-    void Promise.resolve().then(() => (isCancelled ? undefined : this.#announce()));
+    Promise.resolve().then(() => {
+      if (!isCancelled) this.#announce();
+    });
   }
 
   #announce(): void {
     const round = { askedAt: this.#options.clock.now(), counts: new Map(this.#counts) };
     if (this.#isDown?.()) this.#endRound(round, undefined);
-    else void this.#awaitAnswer(round, this.#send());
+    else this.#awaitAnswer(round, this.#send());
   }
 
   async #awaitAnswer(round: Round, announcement: TimedCall<RosterCounts>): Promise<void> {

@@ -2,8 +2,8 @@
 // switch its own limit off. So only a window of calls is in flight, and the others wait here. If too many wait, some
 // are shed: they end with OVERLOADED, which denies a check.
 //
-// waiting-calls.ts decides which call goes next. The calls that began in one tick of the event loop share a timer, and
-// their Tick ends those that have waited for too long.
+// waiting-calls.ts decides which call goes next. The calls that began in one tick of the event loop form a Cohort,
+// which has their timer, and ends those that have waited for too long.
 
 import { OVERLOADED } from "../../../errors.ts";
 import type { Awaitable } from "../../../ports/awaitable.ts";
@@ -11,6 +11,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
 import { MAX_QUEUE_MS } from "../../../ports/timer.ts";
 import { BacklogBudget, type BudgetOptions } from "./backlog-budget.ts";
+import type { Load } from "./cohort-context.ts";
 import {
   type AnyCall,
   type CallEnd,
@@ -20,7 +21,6 @@ import {
   PendingCall,
 } from "./pending-call.ts";
 import { SendWindow, type SendWindowOptions } from "./send-window.ts";
-import type { Load } from "./cohort-context.ts";
 import type { Timeout } from "./timeout.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
 
@@ -199,7 +199,7 @@ export class CallQueue implements Load, CallSender {
 
     while (this.#waiting.size > 0 && this.#window.inFlight < refillLimit) {
       const call = this.#waiting.takeNext();
-      if (call.tick.awaitsCircuit) this.#paused.add(call);
+      if (call.cohort.awaitsCircuit) this.#paused.add(call);
       else this.#serve(call, now);
     }
     this.#isRefillPlanned = false;
@@ -212,8 +212,8 @@ export class CallQueue implements Load, CallSender {
       const answer = kind.answerFromMemory?.(call.request);
       if (answer !== undefined) {
         call.answerFromMemory(answer);
-      } else if (call.tick.timer.isTooLateToSend) {
-        call.giveUp(call.tick.deadlineError);
+      } else if (call.cohort.isTooLateToSend) {
+        call.giveUp(call.cohort.deadlineError);
       } else {
         call.markSentAfterWait(now);
         this.#waiting.chargeTurn(call);

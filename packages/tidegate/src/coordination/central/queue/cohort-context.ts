@@ -1,4 +1,4 @@
-// The context of a Tick, which is the group of store calls that began in one tick of the event loop. A tick has
+// The context of a Cohort, which is the group of store calls that began in one tick of the event loop. A cohort has
 // two neighbours: it reports its results to a Breaker, and reads the Load of its queue to tell overload from an outage.
 // Instants are in microseconds.
 
@@ -19,7 +19,7 @@ export interface Breaker {
   readonly isOpen: boolean;
   /** A call reads this when it is sent, and passes it back with its result. Outdated results can then be ignored. */
   readonly generation: number;
-  /** Gets every error and late answer, whereas only the first result of a tick is counted. */
+  /** Gets every error and late answer, whereas only the first result of a cohort is counted. */
   readonly diagnosis: SymptomLog;
 
   countSuccess(generation: number, sentAt: number): void;

@@ -22,7 +22,7 @@ export interface TimerListener {
   onDeadline(): void;
 }
 
-export class TickTimer {
+export class CohortTimer {
   /** The time from the start to the deadline. It is at least the timeout. */
   readonly maxWaitMs: number;
   readonly #context: TimerContext;

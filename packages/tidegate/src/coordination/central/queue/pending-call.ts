@@ -5,12 +5,12 @@
 //      │ └─── the store postpones it ────┘ │                            │
 //      └───────────────────────────────────┴──────── giveUp() ──────────┘
 //
-// A call that gives up is answered by the fallback of its kind. Its Tick, the group of calls that began together, has
+// A call that gives up is answered by the fallback of its kind. Its Cohort, the calls that began together with it, has
 // the timer and decides when to give up. The store's answer may still arrive after that, and is then "late".
 
 import { isUnavailable, KeyUnavailableError, OVERLOADED, POSTPONED } from "../../../errors.ts";
 import type { Awaitable, Thenable } from "../../../ports/awaitable.ts";
-import type { Tick } from "./cohort.ts";
+import type { Cohort } from "./cohort.ts";
 import type { Timeout } from "./timeout.ts";
 import type { Position } from "./waiting-calls.ts";
 
@@ -45,7 +45,7 @@ export class PendingCall<Request, Answer> {
   readonly weight: number;
   /** The store's answer, or that of the fallback. */
   readonly answer: Promise<Answer>;
-  readonly tick: Tick;
+  readonly cohort: Cohort;
 
   // Two parts of the queue keep their data here, which saves an object for each waiting call.
   /** Its place in line while it waits. Only WaitingCalls uses it. */
@@ -54,7 +54,7 @@ export class PendingCall<Request, Answer> {
   heapBytes = 0;
 
   readonly #sender: CallSender | undefined;
-  readonly #indexInTick: number;
+  readonly #indexInCohort: number;
   #state: CallState = "waiting";
   #sentAt: number;
   #resolveAnswer!: (answer: unknown) => void;
@@ -80,25 +80,25 @@ export class PendingCall<Request, Answer> {
       this.#rejectAnswer = reject;
     });
 
-    this.tick = timeout.presentTick(maxQueueMs);
-    this.#indexInTick = this.tick.add(this);
-    this.#sentAt = this.tick.startedAt;
+    this.cohort = timeout.openCohort(maxQueueMs);
+    this.#indexInCohort = this.cohort.add(this);
+    this.#sentAt = this.cohort.startedAt;
   }
 
-  /** In microseconds. If the call did not have to wait, this is the start of its tick. */
+  /** In microseconds. If the call did not have to wait, this is the start of its cohort. */
   get sentAt(): number {
     return this.#sentAt;
   }
 
   /** Whether the call is waiting in the queue, or has lost time there. */
   get hasQueued(): boolean {
-    const wasSentAtOnce = this.#state === "sent" && this.#sentAt === this.tick.startedAt;
+    const wasSentAtOnce = this.#state === "sent" && this.#sentAt === this.cohort.startedAt;
     return !wasSentAtOnce;
   }
 
   /** Whether the call is waiting beyond its timeout. */
   get isOverdue(): boolean {
-    return this.tick.timer.isOverdue;
+    return this.cohort.isOverdue;
   }
 
   markSentAtOnce(): void {
@@ -108,7 +108,7 @@ export class PendingCall<Request, Answer> {
   markSentAfterWait(now: number): void {
     this.#state = "sent";
     this.#sentAt = now;
-    this.tick.beginAttempt();
+    this.cohort.beginAttempt();
   }
 
   /** Waits for the store's result, and returns `this.answer`. */
@@ -123,7 +123,7 @@ export class PendingCall<Request, Answer> {
 
   #receiveAnswer(answer: Answer): void {
     if (this.#state === "over") {
-      this.tick.context.breaker.diagnosis?.recordLateAnswer(this.#sentAt);
+      this.cohort.recordLateAnswer(this.#sentAt);
       this.kind.late?.(this.request, answer);
       return;
     }
@@ -135,16 +135,15 @@ export class PendingCall<Request, Answer> {
 
   /** Handles an error of the store. POSTPONED and OVERLOADED mean that it is only busy, and has not run the call. */
   receiveError(error: unknown): void {
+    // Without a queue, nothing could send a postponed call again.
     const isPostponed = error === POSTPONED && this.#sender !== undefined;
 
     if (this.#state === "over") {
-      const isOnlyBusy = isPostponed || error === OVERLOADED;
-      if (isUnavailable(error) && !isOnlyBusy) {
-        this.tick.context.breaker.diagnosis?.recordLateError(error);
-      }
+      const isOutage = isUnavailable(error) && !isPostponed && error !== OVERLOADED;
+      if (isOutage) this.cohort.recordLateError(error);
     } else if (isPostponed) {
       this.#state = "waiting";
-      this.#sender?.postponed(this);
+      this.#sender.postponed(this);
     } else if (isUnavailable(error)) {
       this.giveUp(error);
     } else {
@@ -174,27 +173,25 @@ export class PendingCall<Request, Answer> {
 
   #endAsAnswered(): void {
     this.#end("answered");
-    this.tick.countSuccess(this.#sentAt);
+    this.cohort.countSuccess(this.#sentAt);
   }
 
   #endWithError(error: Error): void {
-    const { load, breaker } = this.tick.context;
-    if (error === OVERLOADED) load?.shed();
-    else breaker.diagnosis?.recordError(error);
+    this.cohort.recordError(error);
 
     // Neither overload nor a single damaged or locked key must open the circuit.
     if (error === OVERLOADED || error instanceof KeyUnavailableError) {
       this.#end("dropped");
     } else {
       this.#end("failed");
-      this.tick.countFailure(error);
+      this.cohort.countFailure(error);
     }
   }
 
   #end(end: CallEnd): void {
     const stateBefore = this.#state;
     this.#state = "over";
-    this.tick.remove(this.#indexInTick);
+    this.cohort.remove(this.#indexInCohort);
     this.#sender?.ended(this, end, stateBefore);
   }
 }

@@ -1,5 +1,5 @@
 // Calls may wait beyond their timeout only while the store is busy, that is, while it keeps answering at full load.
-// This file notices if it falls silent instead. One timer serves thousands of waiting groups of calls.
+// This file notices if it falls silent instead. One timer serves thousands of waiting cohorts of calls.
 
 import { afterSteps } from "../../../ports/timer.ts";
 import { busyAnswersOf, isBusySince, type Load, type Timing } from "./cohort-context.ts";

@@ -1,12 +1,12 @@
-// Timeouts for the calls to a store. `Timeout` serves the many calls of requests, and `withinTimeout` a single call,
-// such as a ping.
+// A timeout that many calls to a store share. The calls that begin in one tick of the event loop form a Cohort, with
+// one timer for all of them. That timer starts when the store can receive the calls: after the tick, and once the store
+// is connected.
 
 import { isBug, reasonOf } from "../../../errors.ts";
-import { withResolvers } from "../../../platform/es2024.ts";
 import type { StoreConnection } from "../../../ports/shared-store.ts";
-import { SilenceWatch } from "./silence-watch.ts";
-import { Tick, type TickContext } from "./cohort.ts";
+import { Cohort, type CohortContext } from "./cohort.ts";
 import type { Breaker, Load, Timing } from "./cohort-context.ts";
+import { SilenceWatch } from "./silence-watch.ts";
 
 /** A call exceeded its timeout. */
 export class NoAnswerError extends Error {
@@ -21,19 +21,15 @@ interface TimeoutOptions extends Timing {
   readonly load?: Load;
 }
 
-/**
- * A timeout that many calls share. The calls that begin in one tick of the event loop form a Tick, with one timer for
- * all of them. That timer starts when the store can receive the calls: after the tick, and once it is connected.
- */
 export class Timeout {
   readonly #store: TimeoutOptions["store"];
-  readonly #context: TickContext;
-  /** The calls of the present tick of the event loop, with one Tick for each deadline. */
-  readonly #presentTicks: Tick[] = [];
+  readonly #context: CohortContext;
+  /** The cohorts of this tick, which new calls may still join. There is one for each deadline. */
+  readonly #openCohorts: Cohort[] = [];
   /** Created once, because a stack trace takes longer than a decision. */
   #noAnswerError: NoAnswerError | undefined;
-  /** Until the first timer starts, the store may still be making its first connection. */
-  #isBeforeFirstTimer = true;
+  /** "starting" lasts until the first timer runs. Meanwhile the store may be making its first connection. */
+  #phase: "starting" | "running" = "starting";
 
   /** @param breaker gets the results of the calls. An owner that counts them by itself needs only `isOpen`, if any. */
   constructor(timeoutMs: number, options: TimeoutOptions, breaker: Partial<Breaker> = {}) {
@@ -52,35 +48,36 @@ export class Timeout {
   }
 
   /**
-   * Returns the tick for a call that begins now, and creates it for the first such call.
+   * Opens a cohort for a call that begins now, or returns the one that is open already.
    * @param maxQueueMs how long the call may wait for a busy store. Default: that of the queue.
    */
-  presentTick(maxQueueMs = this.#context.load?.maxQueueMs ?? 0): Tick {
+  openCohort(maxQueueMs = this.#context.load?.maxQueueMs ?? 0): Cohort {
     const maxWaitMs = Math.max(this.#context.timeoutMs, maxQueueMs);
-    for (const tick of this.#presentTicks) {
-      if (tick.timer.maxWaitMs === maxWaitMs) return tick;
+    for (const cohort of this.#openCohorts) {
+      if (cohort.maxWaitMs === maxWaitMs) return cohort;
     }
-    return this.#beginTick(maxWaitMs);
+    return this.#createCohort(maxWaitMs);
   }
 
-  #beginTick(maxWaitMs: number): Tick {
-    const tick = new Tick(this.#context, maxWaitMs);
-    this.#presentTicks.push(tick);
+  #createCohort(maxWaitMs: number): Cohort {
+    const cohort = new Cohort(this.#context, maxWaitMs);
+    this.#openCohorts.push(cohort);
 
     // The first connection may fail before this tick has ended, so listen for its result at once.
-    const firstConnection = this.#isBeforeFirstTimer ? this.#watchConnection() : undefined;
+    const firstConnection = this.#phase === "starting" ? this.#watchConnection() : undefined;
+    this.#context.scheduler.afterTick(() => this.#closeAndStart(cohort, firstConnection));
+    return cohort;
+  }
 
-    this.#context.scheduler.afterTick(async () => {
-      // These callbacks run in the order of the ticks, so this removes `tick`.
-      this.#presentTicks.shift();
+  /** Closes a cohort to new calls, and starts its timer once the store is no longer connecting. */
+  async #closeAndStart(cohort: Cohort, firstConnection: Promise<void> | undefined): Promise<void> {
+    this.#openCohorts.splice(this.#openCohorts.indexOf(cohort), 1);
 
-      const connection = firstConnection ?? this.#watchConnection();
-      if (connection !== undefined) await connection;
+    const connection = firstConnection ?? this.#watchConnection();
+    if (connection !== undefined) await connection;
 
-      this.#isBeforeFirstTimer = false;
-      tick.startTimer();
-    });
-    return tick;
+    this.#phase = "running";
+    cohort.startTimer();
   }
 
   /** If the store is connecting, returns a promise for the end of that attempt. A failure opens the circuit. */
@@ -89,38 +86,4 @@ export class Timeout {
       if (!isBug(error)) this.#context.breaker.trip?.(reasonOf(error));
     });
   }
-}
-
-/** A single call with a timeout of its own. */
-export interface TimedCall<T> {
-  readonly answer: Promise<T>;
-  /** Rejects the answer now. */
-  end(error: Error): void;
-}
-
-/** Starts a call. Its answer rejects with a NoAnswerError after `timeoutMs`. */
-export function withinTimeout<T>(
-  timeoutMs: number,
-  { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
-  call: () => T | Promise<T>,
-): TimedCall<T> {
-  const { promise, resolve, reject } = withResolvers<T>();
-  const cancelTimer = timer.after(timeoutMs, () => {
-    // If this process was blocked, the answer may have arrived already. Let it read that first.
-    scheduler.afterTick(() => reject(new NoAnswerError(timeoutMs)));
-  });
-
-  const succeed = (answer: T) => {
-    cancelTimer();
-    resolve(answer);
-  };
-  const fail = (error: Error) => {
-    cancelTimer();
-    reject(error);
-  };
-
-  // The async wrapper turns an exception into a rejection.
-  const start = async () => call();
-  start().then(succeed, fail);
-  return { answer: promise, end: fail };
 }

@@ -158,7 +158,7 @@ export class WaitingCalls<Call extends Positioned<Call>> {
 
   #openGroup(): void {
     this.#isGroupOpen = true;
-    void Promise.resolve().then(() => {
+    Promise.resolve().then(() => {
       this.#isGroupOpen = false;
       this.#groupId += 1;
     });

@@ -5,11 +5,8 @@ import { TidegateError } from "tidegate";
 import { test } from "vitest";
 import { Circuit } from "../../../../src/coordination/central/breaker/circuit.ts";
 import { PendingCall } from "../../../../src/coordination/central/queue/pending-call.ts";
-import {
-  NoAnswerError,
-  Timeout,
-  withinTimeout,
-} from "../../../../src/coordination/central/queue/timeout.ts";
+import { withinTimeout } from "../../../../src/coordination/central/queue/timed-call.ts";
+import { NoAnswerError, Timeout } from "../../../../src/coordination/central/queue/timeout.ts";
 import { createFaultyStore } from "../../../support/faulty-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualScheduler } from "../../../support/manual-scheduler.ts";
@@ -130,7 +127,7 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
     timer,
     scheduler,
   });
-  timeout.presentTick().add({ hasQueued: false, giveUp() {} });
+  timeout.openCohort().add({ hasQueued: false, giveUp() {} });
   scheduler.endTick();
   assert.deepEqual(delays, [1]);
 });
