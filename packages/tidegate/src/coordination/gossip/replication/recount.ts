@@ -16,7 +16,7 @@ import {
   createRemoteUnits,
   type Moment,
 } from "../counts/remote-units.ts";
-import type { PreviousCount } from "./replica.ts";
+import type { PreviousCount } from "./write-merger.ts";
 
 /** The received write that made the cut of its key grow. */
 interface ResettingWrite {

@@ -7,17 +7,14 @@
 // If we lack writes that the sender has compacted, we have a gap, and must copy a peer's whole store. A node that ended
 // long ago is forgotten: its units stay in the store, so its registers must not count if a peer sends them again.
 
-import type { Register } from "../counts/counted-key.ts";
 import type { CountedKeys } from "../counts/counted-keys.ts";
-import type { Cut, Total } from "../counts/cut.ts";
-import { NO_IDS } from "../counts/limit-ids.ts";
 import { NodeState } from "../counts/node-state.ts";
-import { termsOf } from "../counts/register-terms.ts";
 import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
-import type { Delta, DigestEntry, Message, ReceivedRegister } from "../wire/message.ts";
+import type { Delta, DigestEntry, Message } from "../wire/message.ts";
 import type { PageHead } from "../wire/state-page.ts";
 import { CatchUp } from "./catch-up.ts";
 import { DeltaWriter } from "./delta-writer.ts";
+import { type OnUpdate, WriteMerger } from "./write-merger.ts";
 
 /** The maximum number of tracked nodes, including their earlier runs. */
 const MAX_NODES = 2_048;
@@ -27,17 +24,6 @@ export const NEVER = Number.NEGATIVE_INFINITY;
 
 /** A node starts "empty", may read saved files ("loading", then "loaded"), and finally has "joined" the cluster. */
 export type StartPhase = "empty" | "loading" | "loaded" | "joined";
-
-/** A register before an update. */
-export interface PreviousCount extends Total {
-  /** The units that resets of its key had cleared. */
-  readonly cleared?: Cut | undefined;
-  /** Whether the register is new here, and this node is about to copy the state of its key from a peer. */
-  readonly isInitial: boolean;
-}
-
-/** Charges an update of a register to the store. Returns false if this node does not have its policy. */
-export type OnUpdate = (register: Register, previous: PreviousCount) => unknown;
 
 /** The parts of a merged message that its answer depends on. */
 export interface ReceivedMessage extends Pick<Message, "header" | "digest" | "page"> {
@@ -72,14 +58,14 @@ export class Replica {
   /** Writes the deltas of outgoing messages. */
   readonly deltaWriter = new DeltaWriter(this.#nodes);
   readonly #keys: CountedKeys;
-  readonly #onUpdate: OnUpdate;
+  readonly #writeMerger: WriteMerger;
   #phase: StartPhase = "joined";
   #forgottenAsOf = NEVER;
 
   constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
     this.own = ownNode;
     this.#keys = keys;
-    this.#onUpdate = onUpdate;
+    this.#writeMerger = new WriteMerger(keys, this.catchUp, onUpdate);
     this.#nodes.set(ownNode.instance, ownNode);
   }
 
@@ -224,8 +210,9 @@ export class Replica {
       node.inheritGaps(Math.min(delta.loggedAfter, MAX_VERSION), delta.consistentFrom);
     }
 
+    const source = this.#phase === "loading" ? "file" : "peer";
     // If the memory is full, the next round makes room, and the sender then repeats the rest.
-    const hadRoom = this.#mergeWrites(node, delta.registers, arrival.now);
+    const hadRoom = this.#writeMerger.merge(node, delta.registers, { source, now: arrival.now });
     if (!hadRoom) return;
 
     node.raiseVersion(delta.to);
@@ -301,78 +288,5 @@ export class Replica {
       node.isForgotten = false;
       this.catchUp.recordGap();
     }
-  }
-
-  /** Merges the writes that are new here, in order. Returns false if it stopped because the memory is full. */
-  #mergeWrites(node: NodeState, writes: readonly ReceivedRegister[], now: number): boolean {
-    for (const received of writes) {
-      if (received.version <= node.version) continue;
-      if (!this.#hasRoomFor(received)) return false;
-      this.#mergeWrite(node, received, now);
-    }
-    return true;
-  }
-
-  /** Only a new register needs memory. A file is read only once, so loading goes on even if the memory is full. */
-  #hasRoomFor(received: ReceivedRegister): boolean {
-    const isNew = received.names !== undefined;
-    const isFull = this.#keys.recordsFill >= 1;
-    return !isNew || !isFull || this.#phase === "loading";
-  }
-
-  /** Only the first write of a register has `names`, and creates it. Later writes find it by its id. */
-  #mergeWrite(node: NodeState, received: ReceivedRegister, now: number): void {
-    const { id, names, version, levels } = received;
-    const keys = this.#keys;
-    const register =
-      names === undefined
-        ? node.log.find(id)
-        : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
-    // We have compacted the register. Its writer will see our low watermark, and close it too.
-    if (register === undefined) return;
-
-    const previous: PreviousCount = {
-      id,
-      version: register.version,
-      units: register.units,
-      cleared: keys.resets.cutOf(register.key),
-      isInitial: names !== undefined && this.catchUp.lacksCounts,
-    };
-    node.recordWrite(register, version);
-    // The first entry of a register carries its latest values, so we may have these already.
-    if (version <= previous.version) return;
-
-    this.#copyValues(register, received, now);
-    // The saved states include the units of the saved registers, so loading charges nothing.
-    if (this.#phase === "loading") return;
-
-    const isCharged = this.#onUpdate(register, previous);
-    if (isCharged === false) {
-      this.catchUp.recordUnknownPolicy(register.key.policyName);
-    }
-  }
-
-  #copyValues(register: Register, received: ReceivedRegister, now: number): void {
-    const { names, levels, reset } = received;
-    register.version = names?.version ?? received.version;
-    if (names !== undefined) {
-      register.terms = termsOf(names.ids ?? NO_IDS, names.life);
-    }
-    register.updatedAt = now - received.ageUs;
-    register.units = received.units;
-    register.demand = received.demand;
-    if (reset !== undefined) {
-      this.#keys.setReset(register, reset);
-    }
-
-    const levelCount = Math.min(levels.length, register.limitCount);
-    for (let index = 0; index < levelCount; index += 1) {
-      register.setLevel(index, levels[index]!);
-    }
-
-    const windows = received.windows.map(({ ageUs, present, before }) => {
-      return { startedAt: now - ageUs, present, before };
-    });
-    this.#keys.setWindows(register, windows);
   }
 }

@@ -16,8 +16,8 @@ import type { Peers } from "../membership/peers.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { NO_NEXT_PAGE } from "../wire/layout.ts";
 import type { Header, PageCursor } from "../wire/message.ts";
-import type { Differences } from "./apply-states.ts";
 import type { KeyStates } from "./key-states.ts";
+import { MergeProgress } from "./merge-progress.ts";
 import { MAX_BUSY_US, PageClient } from "./page-client.ts";
 
 export interface StateTransferOptions {
@@ -35,56 +35,10 @@ const COUNTS_MERGED: Warning = {
     "exceed its limit. Raise maxBytes (maxMemory in the service), and keep unreachable nodes in the list of members.",
 };
 
-/** The progress of a merge of all peers. */
-class Merge {
-  /** The addresses of the peers that were merged while the number of gaps was `#gapCount`. */
-  readonly #mergedPeers = new Set<string>();
-  #gapCount = 0;
-  /** Whether a peer had a higher count than ours for some key, and whether one had a lower count. */
-  #hasHigher = false;
-  #hasLower = false;
-
-  /** Whether both sides had units that the other lacked. If only one did, the other was merely behind. */
-  get hasLostUnits(): boolean {
-    return this.#hasHigher && this.#hasLower;
-  }
-
-  includes(address: string): boolean {
-    return this.#mergedPeers.has(address);
-  }
-
-  /** Whether at least one peer was merged, and no gap was found since. */
-  isCurrent(gapCount: number): boolean {
-    return this.#mergedPeers.size > 0 && this.#gapCount === gapCount;
-  }
-
-  /** After a new gap, all peers must be merged again. */
-  restartIfOutdated(gapCount: number): void {
-    if (this.#gapCount === gapCount) return;
-    this.#mergedPeers.clear();
-    this.#gapCount = gapCount;
-  }
-
-  recordPage({ hasHigher, hasLower }: Differences): void {
-    this.#hasHigher ||= hasHigher;
-    this.#hasLower ||= hasLower;
-  }
-
-  recordTransfer({ source, gapCount }: PageClient): void {
-    if (gapCount === this.#gapCount) this.#mergedPeers.add(source.address);
-  }
-
-  clear(): void {
-    this.#mergedPeers.clear();
-    this.#hasHigher = false;
-    this.#hasLower = false;
-  }
-}
-
 export class StateTransfer {
   readonly #context: NodeContext;
   readonly #options: StateTransferOptions;
-  readonly #merge = new Merge();
+  readonly #merge = new MergeProgress();
   /** At most one transfer runs at a time. */
   #transfer: PageClient | undefined;
   #lastListingId = 0;
@@ -176,8 +130,9 @@ export class StateTransfer {
 
   #shouldCopyFrom({ header, versions }: ReceivedMessage, now: number): boolean {
     if (this.hasMerged(header.address) && !header.hasAllCounts) return false;
-    if (this.#transfer !== undefined && !this.#shouldSwitchSource(this.#transfer, header))
-      return false;
+
+    const running = this.#transfer;
+    if (running !== undefined && !this.#shouldSwitchSource(running, header)) return false;
 
     // Prefer a peer in this region, because other regions lack our counts of regional policies.
     const isFar = header.region !== this.#context.region;

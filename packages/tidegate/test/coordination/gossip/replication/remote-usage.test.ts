@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { RemoteUsage } from "../../../../src/coordination/gossip/replication/remote-usage.ts";
-import type { PreviousCount } from "../../../../src/coordination/gossip/replication/replica.ts";
+import type { PreviousCount } from "../../../../src/coordination/gossip/replication/write-merger.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import { createRig } from "../rig.ts";
 

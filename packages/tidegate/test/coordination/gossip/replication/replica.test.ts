@@ -6,10 +6,8 @@ import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { CountedKeys } from "../../../../src/coordination/gossip/counts/counted-keys.ts";
 import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
-import {
-  type PreviousCount,
-  Replica,
-} from "../../../../src/coordination/gossip/replication/replica.ts";
+import { Replica } from "../../../../src/coordination/gossip/replication/replica.ts";
+import type { PreviousCount } from "../../../../src/coordination/gossip/replication/write-merger.ts";
 import { ByteWriter } from "../../../../src/coordination/gossip/wire/bytes.ts";
 import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../../src/coordination/gossip/wire/read-message.ts";
