@@ -1,17 +1,28 @@
-// Links the Lua files into script.ts, so that a bundled application reads no files. It also writes the same lines for
-// people, as redis-script.lua. With --check it only tests whether both are up to date. ../lua/README.md describes how.
+// Links the Lua files into TypeScript modules, so that a bundled application reads no files. With --check it only tests
+// whether those modules are up to date. ../lua/README.md describes the linker.
 
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { link } from "../lua/link.mjs";
-import { MAIN, readSources, USAGE } from "../lua/sources.mjs";
+import { CONTROL_FOLDERS, CONTROL_MODULES, MAIN, readSources, USAGE } from "../lua/sources.mjs";
 import { LuaError } from "../lua/tree.mjs";
 import { root } from "../setup/packages.mjs";
 
-function linkOrExit() {
+for (const [path, content] of linkAll()) {
+  if (!process.argv.includes("--check")) {
+    writeFileSync(join(root, path), content);
+    console.log(`wrote ${path}`);
+  } else if (readFileSync(join(root, path), "utf8") !== content) {
+    console.error(`${path} is out of date: run \`npm run generate\``);
+    process.exitCode = 1;
+  }
+}
+
+/** Returns the path and the content of each generated file. Exits if the linker rejects a Lua file. */
+function linkAll() {
   try {
-    return link(readSources(), MAIN, USAGE);
+    return [...linkLibraryScript(), ...CONTROL_FOLDERS.map(linkControlScripts)];
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
     console.error(error.message);
@@ -19,9 +30,12 @@ function linkOrExit() {
   }
 }
 
-const { text, readable } = linkOrExit();
-const sha = createHash("sha1").update(text).digest("hex");
-const module = `// Written by \`npm run generate\` from the files in lua/ and algorithms/. Do not edit.
+/** Returns the library's script.ts, and redis-script.lua, which has the same lines for people. */
+function linkLibraryScript() {
+  const { text, readable } = link(readSources(), MAIN, USAGE);
+  const sha = createHash("sha1").update(text).digest("hex");
+
+  const module = `// Written by \`npm run generate\` from the files in lua/ and algorithms/. Do not edit.
 
 /** A Lua script and its SHA-1 in hex, for EVALSHA. */
 export interface Script {
@@ -34,21 +48,28 @@ export const SCRIPT: Script = {
   text: ${JSON.stringify(text)},
 };
 `;
-const copy = `${readable}
+  const copy = `${readable}
 
 -- Written by \`npm run generate\`. Do not edit. This note stands last so that each line keeps its number.
 -- If an error of Redis names the script ${sha} and "user_script:12", see line 12.
 `;
-const outputs = {
-  "packages/tidegate/src/stores/redis/script.ts": module,
-  "packages/tidegate/redis-script.lua": copy,
-};
-for (const [path, content] of Object.entries(outputs)) {
-  if (!process.argv.includes("--check")) {
-    writeFileSync(join(root, path), content);
-    console.log(`wrote ${path}`);
-  } else if (readFileSync(join(root, path), "utf8") !== content) {
-    console.error(`${path} is out of date: run \`npm run generate\``);
-    process.exitCode = 1;
-  }
+  return [
+    ["packages/tidegate/src/stores/redis/script.ts", module],
+    ["packages/tidegate/redis-script.lua", copy],
+  ];
+}
+
+/** Returns the scripts.ts of a folder. It exports each script as a string: read-log.lua as READ_LOG. */
+function linkControlScripts(folder) {
+  const modules = readSources(CONTROL_MODULES);
+  const scripts = Object.entries(readSources(folder, { recursive: false }));
+  const constants = scripts.map(([path, source]) => {
+    const name = basename(path, ".lua").toUpperCase().replaceAll("-", "_");
+    const { text } = link({ ...modules, [path]: source }, path);
+    return `export const ${name}: string = ${JSON.stringify(text)};\n`;
+  });
+
+  const header =
+    "// Written by `npm run generate` from the Lua files in this folder. Do not edit.\n";
+  return [`${folder}/scripts.ts`, [header, ...constants].join("\n")];
 }

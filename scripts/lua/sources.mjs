@@ -1,4 +1,4 @@
-// The Lua files of the Redis script, and how often its calls need their functions.
+// Where the Lua files are, and how often the calls of the library's script need their functions.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join, sep } from "node:path";
@@ -6,6 +6,14 @@ import { root } from "../setup/packages.mjs";
 
 const SOURCES = "packages/tidegate/src";
 export const MAIN = `${SOURCES}/stores/redis/lua/main.lua`;
+
+/** Each Lua file directly in these folders is a script of the control plane. */
+export const CONTROL_FOLDERS = [
+  "packages/control/src/cluster/lua",
+  "packages/server/src/node/cluster/lua",
+];
+/** The modules that those scripts may require. */
+export const CONTROL_MODULES = "packages/control/src/cluster/lua/modules";
 
 const words = (text) => text.trim().split(/\s+/);
 
@@ -38,11 +46,11 @@ export const USAGE = {
   },
 };
 
-/** Returns the texts by their path in the repository. */
-export function readSources() {
-  const paths = readdirSync(join(root, SOURCES), { recursive: true })
+/** Returns the texts of the Lua files in a folder, by their path in the repository. */
+export function readSources(folder = SOURCES, { recursive = true } = {}) {
+  const paths = readdirSync(join(root, folder), { recursive })
     .filter((file) => file.endsWith(".lua"))
-    .map((file) => `${SOURCES}/${file.replaceAll(sep, "/")}`)
+    .map((file) => `${folder}/${file.replaceAll(sep, "/")}`)
     .sort();
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
 }

@@ -23,7 +23,7 @@ const biome = (paths) => ({
 const LUA_FORMAT = {
   title: "Format of Lua (StyLua)",
   program: "@johnnymorganz/stylua-bin/run.js",
-  args: ["--check", "packages/tidegate/src"],
+  args: ["--check", "packages/tidegate/src", "packages/control/src", "packages/server/src"],
 };
 const TYPES = [types("tsconfig.json"), types("packages/server/dashboard/tsconfig.json")];
 const IMPORTS = {

@@ -40,6 +40,8 @@ export const BY_CHANGE = {
   "packages/server/src/node/": ["dashboard/", "project/data-steps"],
   "packages/server/src/telemetry/": ["deploy/monitoring"],
   "packages/tidegate/redis-script.lua": ["project/lua"],
+  "packages/control/src/cluster/lua/": ["project/lua"],
+  "packages/server/src/node/cluster/lua/": ["project/lua"],
   "packages/tidegate/src/drop-in/": ["versions/"],
   "packages/tidegate/src/middleware/": ["frameworks/", "hosts/javascript"],
   "packages/tidegate/src/outgoing/": ["models/"],

@@ -18,6 +18,8 @@ const isText = (path: string) =>
 const REDIS_SCRIPTS = [
   "packages/tidegate/src/stores/redis/script.ts",
   "packages/tidegate/redis-script.lua",
+  "packages/control/src/cluster/lua/scripts.ts",
+  "packages/server/src/node/cluster/lua/scripts.ts",
 ];
 const packages = WORKSPACES.map(({ directory }) => directory);
 const manifestOf = (directory: string): Manifest => JSON.parse(read(`${directory}/package.json`));
@@ -69,7 +71,7 @@ for (const directory of packages) {
   });
 }
 
-test("the Redis script has the current Lua files", () => {
+test("the Redis scripts have the current Lua files", () => {
   const { status, stderr } = spawnSync(process.execPath, ["scripts/generate/lua.mjs", "--check"], {
     cwd: ROOT,
     encoding: "utf8",

@@ -1,4 +1,4 @@
-// Each Lua file of the Redis script is valid by itself. It uses all modules that it requires, and no unknown variable.
+// Each Lua file of the Redis scripts is valid by itself. It uses all modules that it requires, and no unknown variable.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -11,8 +11,8 @@ function selene(path: string, input = "") {
   return spawnSync("selene", ["--display-style", "quiet", path], { cwd, input, encoding: "utf8" });
 }
 
-test("selene accepts the Lua files", () => {
-  const { status, stdout } = selene(join(ROOT, "packages", "tidegate", "src"));
+test.for(["tidegate", "control", "server"])("selene accepts the Lua files of %s", (name) => {
+  const { status, stdout } = selene(join(ROOT, "packages", name, "src"));
   assert.equal(status, 0, stdout);
 });
 

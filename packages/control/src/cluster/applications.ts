@@ -4,6 +4,8 @@
 import { createHmac, hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import type { RedisCommands } from "tidegate/internal/redis";
+import { adminKey, CONNECT_TIMEOUT_MS } from "./admin-keyspace.ts";
+import { LIST_VERSIONS, PUBLISH_VERSION } from "./lua/scripts.ts";
 
 /** One version of an application. */
 export interface Publication {
@@ -36,38 +38,37 @@ export const HISTORY_DEFAULTS: SharedHistorySettings = {
 
 /** Tells two secrets of the history apart. It reveals no more than a hashed key does. */
 export function fingerprintOf(secret: string | undefined): string | undefined {
-  return secret && createHmac("sha256", secret).update("").digest("hex").slice(0, 8);
+  if (!secret) return secret;
+  return createHmac("sha256", secret).update("").digest("hex").slice(0, 8);
 }
 
 export const PUBLISH_EVERY_MS = 10_000;
 /** Publications are kept as long as the history, which refers to their policies. */
 const KEEP_SECONDS = 7 * 86_400;
 const MAX_VERSIONS = 200;
-const WAIT_MS = 1_000;
+const DIGEST_LENGTH = 16;
+/** A version that has missed three heartbeats no longer runs. */
+const STOPPED_AFTER_MS = 3 * PUBLISH_EVERY_MS;
 
-/**
- * Keys: the publications, their heartbeats in seconds, the latest start of each in milliseconds, and the settings.
- * Arguments: the digest, the age of this version in the process, and its JSON or "".
- */
-const PUBLISH = `
-local time = redis.call('TIME')
-if ARGV[3] ~= '' then redis.call('HSET', KEYS[1], ARGV[1], ARGV[3]) end
-redis.call('ZADD', KEYS[2], time[1], ARGV[1])
-local start = math.floor(time[1] * 1000 + time[2] / 1000 - ARGV[2])
-if start > (tonumber(redis.call('HGET', KEYS[3], ARGV[1])) or 0) then redis.call('HSET', KEYS[3], ARGV[1], start) end
-local oldest = redis.call('ZRANGE', KEYS[2], 0, 0, 'WITHSCORES')
-if time[1] - oldest[2] > ${KEEP_SECONDS} or redis.call('ZCARD', KEYS[2]) > ${MAX_VERSIONS} then
-  redis.call('HDEL', KEYS[1], oldest[1])
-  redis.call('ZREM', KEYS[2], oldest[1])
-  redis.call('HDEL', KEYS[3], oldest[1])
-end
-for i = 1, 3 do redis.call('PEXPIRE', KEYS[i], ${1_000 * KEEP_SECONDS}) end
-return { redis.call('HEXISTS', KEYS[1], ARGV[1]), redis.call('MGET', KEYS[4])[1] or '' }`;
+/** The keys of both scripts, in their order. */
+type Keys = readonly [publications: string, heartbeats: string, starts: string, settings: string];
 
-const keysOf = (prefix: string) =>
-  ["publications", "heartbeats", "starts", "history-settings"].map(
-    (name) => `${prefix}:{admin}:${name}`,
-  );
+function keysOf(prefix: string): Keys {
+  const key = (name: string) => adminKey(prefix, name);
+  return [key("publications"), key("heartbeats"), key("starts"), key("history-settings")];
+}
+
+function send<Reply>(
+  redis: RedisCommands,
+  [slotKey]: Keys,
+  command: readonly (string | number)[],
+): Promise<Reply> {
+  return redis.send(slotKey, command.map(String), CONNECT_TIMEOUT_MS) as Promise<Reply>;
+}
+
+type PublishReply = [isStored: number | string, settings: string];
+type ListedVersion = [digest: string, heartbeatSeconds: number, startMs: number];
+type ListReply = [nowSeconds: number, versions: ListedVersion[], settings: string];
 
 /**
  * Sends the heartbeat of a version, and the version itself if Redis lacks it. Returns the dashboard's settings, if any.
@@ -79,12 +80,20 @@ export async function publish(
   { json, ageMs }: { json: string; ageMs: number },
 ): Promise<Partial<SharedHistorySettings> | undefined> {
   const keys = keysOf(prefix);
-  const args = ["EVAL", PUBLISH, "4", ...keys, hash("sha256", json).slice(0, 16), `${ageMs}`];
-  const [isStored, settings] = (await redis.send(keys[0]!, [...args, ""], WAIT_MS)) as [
-    number | string,
-    string,
-  ];
-  if (Number(isStored) === 0) await redis.send(keys[0]!, [...args, json], WAIT_MS);
+  const digest = hash("sha256", json).slice(0, DIGEST_LENGTH);
+  const sendHeartbeat = (content: string) => {
+    const args = [digest, ageMs, content, KEEP_SECONDS, MAX_VERSIONS];
+    return send<PublishReply>(redis, keys, [
+      "EVAL",
+      PUBLISH_VERSION,
+      keys.length,
+      ...keys,
+      ...args,
+    ]);
+  };
+
+  const [isStored, settings] = await sendHeartbeat("");
+  if (Number(isStored) === 0) await sendHeartbeat(json);
   return settings === "" ? undefined : JSON.parse(settings);
 }
 
@@ -96,28 +105,24 @@ export interface PublishedVersion extends Publication {
   readonly silentMs: number;
 }
 
-/** Lists the published versions. It takes the same keys as PUBLISH. */
-const LIST = `
-local found, list = redis.call('ZRANGE', KEYS[2], 0, -1, 'WITHSCORES'), {}
-for i = 1, #found, 2 do
-  list[#list + 1] = { found[i], tonumber(found[i + 1]), tonumber(redis.call('HGET', KEYS[3], found[i])) or 0 }
-end
-return { tonumber(redis.call('TIME')[1]), list, (redis.call('MGET', KEYS[4])[1] or ''):match('^{.*}$') or '' }`;
+interface CachedVersion {
+  /** Undefined if it is unreadable. */
+  readonly publication: Publication | undefined;
+  readonly heartbeatSeconds: number;
+  readonly startMs: number;
+}
 
 const UNREADABLE =
   "the policies of an application cannot be read; if it has a newer version of Tidegate, upgrade the dashboard";
 
-/** Loads each version once, and keeps it if Redis loses it. */
+/** The dashboard's side. It loads each version once, and keeps it if Redis loses it. */
 export class PublicationReader {
   readonly #redis: RedisCommands;
-  readonly #keys: string[];
+  readonly #keys: Keys;
   readonly #settings: Partial<SharedHistorySettings>;
-  #hasShared = false;
-  /** By digest. `publication` is undefined if it is unreadable. */
-  readonly #known = new Map<
-    string,
-    { publication: Publication | undefined; heartbeat: number; startMs: number }
-  >();
+  #hasSharedSettings = false;
+  /** By digest. */
+  readonly #cache = new Map<string, CachedVersion>();
 
   /** @param history the operator's settings. They are written to Redis once, and again if Redis loses them. */
   constructor(
@@ -134,38 +139,64 @@ export class PublicationReader {
   }
 
   forgetVersions(): void {
-    this.#known.clear();
+    this.#cache.clear();
   }
 
+  /** Returns the versions, latest heartbeat first, a problem if a running one is unreadable, and the settings. */
   async read() {
-    const key = this.#keys[0]!;
-    const send = (...args: string[]) => this.#redis.send(key, args, WAIT_MS);
-    const reply = await send("EVAL", LIST, "4", ...this.#keys);
-    const [now, list, stored] = reply as [number, [string, number, number][], string];
-    const history: Partial<SharedHistorySettings> = JSON.parse(stored || "{}");
-    if (Object.keys(this.#settings).length > 0 && !(stored && this.#hasShared)) {
-      const json = JSON.stringify(Object.assign(history, this.#settings));
-      // A full Redis rejects this write, but the reads below still work.
-      this.#hasShared = await send("SET", this.#keys[3]!, json).then(Boolean, () => false);
-    }
-    for (const [digest, heartbeat, startMs] of list) {
-      const known = this.#known.get(digest);
-      const json = known ? "" : ((await send("HGET", key, digest)) as string | null);
-      // The first heartbeat arrives before its version.
-      if (json === null) continue;
-      const publication = known ? known.publication : parsePublication(json);
-      this.#known.set(digest, { publication, heartbeat, startMs });
-    }
+    const keys = this.#keys;
+    const command = ["EVAL", LIST_VERSIONS, keys.length, ...keys];
+    const [nowSeconds, listed, storedSettings] = await send<ListReply>(this.#redis, keys, command);
+    const history = await this.#shareSettings(storedSettings);
+    for (const version of listed) await this.#load(version);
+
     const versions: PublishedVersion[] = [];
-    let unreadable: string[] = [];
-    const sorted = [...this.#known].sort(([, a], [, b]) => b.heartbeat - a.heartbeat);
-    for (const [index, [digest, { publication, heartbeat, startMs }]] of sorted.entries()) {
-      const silentMs = 1_000 * (now - heartbeat);
-      if (index >= MAX_VERSIONS || now - heartbeat > KEEP_SECONDS) this.#known.delete(digest);
-      else if (publication) versions.push({ ...publication, digest, startMs, silentMs });
-      else if (silentMs < 3 * PUBLISH_EVERY_MS) unreadable = [UNREADABLE];
+    let hasUnreadable = false;
+    const sorted = [...this.#cache].sort(([, a], [, b]) => b.heartbeatSeconds - a.heartbeatSeconds);
+    for (const [rank, [digest, { publication, heartbeatSeconds, startMs }]] of sorted.entries()) {
+      const silentMs = 1_000 * (nowSeconds - heartbeatSeconds);
+      if (rank >= MAX_VERSIONS || silentMs > 1_000 * KEEP_SECONDS) {
+        this.#cache.delete(digest);
+      } else if (publication !== undefined) {
+        versions.push({ ...publication, digest, startMs, silentMs });
+      } else if (silentMs < STOPPED_AFTER_MS) {
+        hasUnreadable = true;
+      }
     }
-    return { versions, unreadable, history };
+    return { versions, unreadable: hasUnreadable ? [UNREADABLE] : [], history };
+  }
+
+  /** Writes the operator's settings over the stored ones if that is still to be done. Returns those in force. */
+  async #shareSettings(storedJson: string): Promise<Partial<SharedHistorySettings>> {
+    const stored: Partial<SharedHistorySettings> = JSON.parse(storedJson || "{}");
+    const isShared = storedJson !== "" && this.#hasSharedSettings;
+    if (isShared || Object.keys(this.#settings).length === 0) return stored;
+
+    const [, , , settingsKey] = this.#keys;
+    const merged = { ...stored, ...this.#settings };
+    const written = send(this.#redis, this.#keys, ["SET", settingsKey, JSON.stringify(merged)]);
+    // A full Redis rejects this write, but reads still work.
+    this.#hasSharedSettings = await written.then(Boolean, () => false);
+    return merged;
+  }
+
+  /** Updates a version in the cache. Fetches its publication if it is new. */
+  async #load([digest, heartbeatSeconds, startMs]: ListedVersion): Promise<void> {
+    const cached = this.#cache.get(digest);
+    if (cached !== undefined) {
+      this.#cache.set(digest, { ...cached, heartbeatSeconds, startMs });
+      return;
+    }
+
+    const [publicationsKey] = this.#keys;
+    const json = await send<string | null>(this.#redis, this.#keys, [
+      "HGET",
+      publicationsKey,
+      digest,
+    ]);
+    // The first heartbeat arrives before its version.
+    if (json === null) return;
+    this.#cache.set(digest, { publication: parsePublication(json), heartbeatSeconds, startMs });
   }
 }
 

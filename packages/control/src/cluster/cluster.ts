@@ -1,7 +1,7 @@
 // The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
 // and the history. They do so through their Redis, or else as peers. No check ever waits for this.
 
-/** Digests are sums modulo this number. */
+/** The digest of a log is the sum of the hashes of its changes, modulo this number. Equal logs have equal digests. */
 export const DIGEST_RANGE = 2 ** 48;
 /** A page of changes ends after this size. It takes about 2 ms to read. */
 export const PAGE_BYTES = 2 ** 17;
@@ -9,8 +9,11 @@ export const PAGE_BYTES = 2 ** 17;
 /** The state of a copy of the log of changes, as in ChangeLog. `secret` is "" if there is no such copy. */
 export interface LogHead {
   readonly digest: number;
+  /** Identifies the deployment. */
   readonly secret: string;
+  /** Changes that had ended by this time were dropped. Both times are in ISO 8601, or "". */
   readonly compactedAt: string;
+  /** New changes must be later than this time. */
   readonly lastAt: string;
 }
 
@@ -29,20 +32,23 @@ export interface LogPage extends LogHead, ClockReading {
   readonly position: number;
   readonly isLast: boolean;
   /** Absent for a peer, which proves its deployment with `peers.secret`. */
-  readonly redis?: {
-    /** The URL of Redis and the key prefix. */
-    readonly address: string;
-    /** When this copy was created; 0 if there is none. */
-    readonly createdMs: number;
-    /** The `run_id` of the Redis process; "" if INFO is not available. */
-    readonly runId: string;
-    readonly uptimeMs: number;
-    /** Whether the reader is a dashboard. */
-    readonly onlyWatches: boolean | undefined;
-  };
+  readonly redis?: RedisIdentity;
 }
 
-/** A change: its part in the digest, and its JSON. */
+/** The facts by which a node recognises the Redis of its deployment. */
+export interface RedisIdentity {
+  /** The URL of Redis and the key prefix. */
+  readonly address: string;
+  /** When its copy of the log was created; 0 if there is none. */
+  readonly createdMs: number;
+  /** The `run_id` of the Redis process; "" if INFO is not available. */
+  readonly runId: string;
+  readonly uptimeMs: number;
+  /** Whether the reader is a dashboard. */
+  readonly onlyWatches: boolean | undefined;
+}
+
+/** A change: the hash that it adds to the digest, and its JSON. */
 export type LogEntry = readonly [weight: number, text: string];
 
 export interface LogWrite {
@@ -55,16 +61,25 @@ export interface LogWrite {
 /** A copy of the log of changes. */
 export interface LogReplica {
   readonly name: string;
-  /** Returns the changes after a position; none if the copy has the digest `known`. */
-  read(known: number, after: number): Promise<LogPage>;
+  /** Returns the changes after a position; none if the copy has the known digest. */
+  read(knownDigest: number, after: number): Promise<LogPage>;
   /** Returns false if the copy has another digest than `write.head`. */
   write(write: LogWrite): Promise<boolean>;
   /** Deletes a damaged copy, if it still has this digest. Only for a copy that other programs can write to. */
   discard?(digest: number): Promise<void>;
 }
 
-/** The text of a step of the history starts with a version of this length. */
+/** A step is one interval of the history. It is stored as a string that starts with a version of this length. */
 export const VERSION_LENGTH = 12;
+
+export interface StepSwap {
+  /** The step as it was read; null if it was missing. */
+  readonly before: string | null;
+  readonly after: string;
+  /** The data that `after` adds to `before`; absent or "" if it adds none. */
+  readonly part?: string;
+  readonly ttlMs: number;
+}
 
 /** Keeps the steps of the history by their names. A missing step is null. */
 export interface StepStore {
@@ -73,10 +88,7 @@ export interface StepStore {
    * Compare and swap. If the step is no longer `before`, a store may append `part` to it as a line. Returns false if
    * the caller must read the step again: nothing was written, or it is the caller's turn to merge such lines.
    */
-  swap(
-    name: string,
-    change: { before: string | null; after: string; part?: string; ttlMs: number },
-  ): Promise<boolean>;
+  swap(name: string, change: StepSwap): Promise<boolean>;
   /** Rejects with the reason if a store that nodes share takes no new steps. */
   requireRoom?(): Promise<void>;
 }
@@ -97,6 +109,7 @@ export interface OwnNode {
   steps?(page: StepPage): Promise<readonly string[]> | undefined;
 }
 
+/** By the name of a node; undefined if it did not answer. */
 export type PeerAnswers<Value> = ReadonlyMap<string, Value | undefined>;
 
 export interface Cluster {

@@ -21,73 +21,106 @@ const JITTER_MS = 100;
 /** A peer that has been silent for this long, while others answered, has no vote. */
 const VOTE_MS = 60_000;
 
-export class SharedClock {
-  /** The shared clock minus this node's clock, as of the last call of nowMs(). */
-  offsetMs = 0;
-  readonly #timers: Pick<Timers, "now" | "timestamp">;
-  readonly #others = new Map<string, KnownClock>();
-  #own: KnownClock | undefined;
-  /** Undefined if the clock of this node is right. */
-  #chosen: KnownClock | undefined;
+type ClockTimers = Pick<Timers, "now" | "timestamp">;
 
-  constructor(timers: Pick<Timers, "now" | "timestamp">) {
+export class SharedClock {
+  /** The shared clock minus this node's clock, as of the last call of nowMs() or record(). */
+  offsetMs = 0;
+  readonly #timers: ClockTimers;
+  #local: KnownClock;
+  /** By the name of a peer, or "Redis". */
+  readonly #remote = new Map<string, KnownClock>();
+  /** The clock that won the vote; undefined if the local clock agrees with it. */
+  #elected: KnownClock | undefined;
+
+  constructor(timers: ClockTimers) {
     this.#timers = timers;
-    this.own();
+    const sample = sampleLocalClock(timers);
+    this.#local = {
+      zeroMs: estimateZero(0, sample),
+      sinceMs: sample.readAtMs,
+      readAtMs: sample.readAtMs,
+    };
   }
 
   /** Returns the shared time, in milliseconds since the epoch. */
   nowMs(): number {
     const { wallMs } = this.own();
-    const nowMs = this.#chosen ? Math.round(this.#chosen.zeroMs + this.#timers.now()) : wallMs;
+    const nowMs = this.#elected ? Math.round(this.#elected.zeroMs + this.#timers.now()) : wallMs;
     this.offsetMs = nowMs - wallMs;
     return nowMs;
   }
 
-  /** Reads the wall clock of this machine. */
+  /** Reads the wall clock of this machine. If it has jumped since the last reading, the vote is repeated. */
   own(): Required<ClockReading> {
-    const before = this.#own;
-    const askedAtMs = this.#timers.now();
-    const wallMs = toMs(this.#timers.timestamp());
-    const readAtMs = this.#timers.now();
-    const zeroMs = adjust(before?.zeroMs ?? 0, wallMs - readAtMs, wallMs - askedAtMs);
-    const hasJumped = before === undefined || !areEqual(before, { zeroMs });
-    this.#own = { zeroMs, sinceMs: hasJumped ? readAtMs : before.sinceMs, readAtMs };
-    if (hasJumped) this.#choose();
-    return { wallMs, clockAgeMs: readAtMs - this.#own.sinceMs };
+    const sample = sampleLocalClock(this.#timers);
+    const { wallMs, readAtMs } = sample;
+    const zeroMs = estimateZero(this.#local.zeroMs, sample);
+    const hasJumped = !agree(this.#local, { zeroMs });
+    const sinceMs = hasJumped ? readAtMs : this.#local.sinceMs;
+
+    this.#local = { zeroMs, sinceMs, readAtMs };
+    if (hasJumped) this.#elect();
+    return { wallMs, clockAgeMs: readAtMs - sinceMs };
   }
 
-  /**
-   * Records the time in an answer of Redis or a peer. Returns how far this node is ahead of it; 0 if both are equal.
-   */
+  /** Records the time in a reply of Redis or a peer. Returns how far this node is ahead of it; 0 if both agree. */
   record(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
+    // The local clock may have jumped since its last reading.
     this.own();
-    const ownReading = this.#own!;
+    const local = this.#local;
+
     const readAtMs = this.#timers.now();
-    const before = this.#others.get(name) ?? ownReading;
-    const zeroMs = adjust(before.zeroMs, wallMs - readAtMs, wallMs - askedAtMs);
-    this.#others.set(name, { zeroMs, sinceMs: readAtMs - clockAgeMs, readAtMs });
-    for (const [other, clock] of this.#others)
-      if (readAtMs - clock.readAtMs > VOTE_MS) this.#others.delete(other);
-    this.#choose();
+    const previous = this.#remote.get(name) ?? local;
+    const zeroMs = estimateZero(previous.zeroMs, { wallMs, askedAtMs, readAtMs });
+    this.#remote.set(name, { zeroMs, sinceMs: readAtMs - clockAgeMs, readAtMs });
+    for (const [peer, clock] of this.#remote) {
+      if (readAtMs - clock.readAtMs > VOTE_MS) this.#remote.delete(peer);
+    }
+
+    this.#elect();
+    // This updates offsetMs.
     this.nowMs();
-    return areEqual(ownReading, { zeroMs }) ? 0 : ownReading.zeroMs - zeroMs;
+    return agree(local, { zeroMs }) ? 0 : local.zeroMs - zeroMs;
   }
 
-  #choose(): void {
-    const ownReading = this.#own!;
-    const all = [ownReading, ...this.#others.values()].sort((a, b) => a.sinceMs - b.sinceMs);
-    const votes = all.map((clock) => all.filter((other) => areEqual(clock, other)).length);
-    const best = all[votes.indexOf(Math.max(...votes))]!;
-    this.#chosen = areEqual(best, ownReading) ? undefined : best;
+  /** Each clock votes for all that agree with it. Redis has an infinite age, so it wins the tie with its one reader. */
+  #elect(): void {
+    const oldestFirst = [this.#local, ...this.#remote.values()].sort(
+      (a, b) => a.sinceMs - b.sinceMs,
+    );
+    let winner = this.#local;
+    let maxVotes = 0;
+    for (const clock of oldestFirst) {
+      const votes = oldestFirst.filter((other) => agree(clock, other)).length;
+      if (votes > maxVotes) {
+        winner = clock;
+        maxVotes = votes;
+      }
+    }
+    this.#elected = agree(winner, this.#local) ? undefined : winner;
   }
 }
 
-/** Moves a value into a range if it is clearly outside. A slow answer gives a wide range, and so changes nothing. */
-function adjust(ms: number, minMs: number, maxMs: number): number {
-  const nearest = Math.min(Math.max(ms, minMs), maxMs);
-  return Math.abs(nearest - ms) > JITTER_MS ? nearest : ms;
+/** A wall clock showed `wallMs` at some moment between the two other times. */
+interface Sample {
+  readonly wallMs: number;
+  readonly askedAtMs: number;
+  readonly readAtMs: number;
 }
 
-function areEqual(a: Pick<KnownClock, "zeroMs">, b: Pick<KnownClock, "zeroMs">): boolean {
+function sampleLocalClock(timers: ClockTimers): Sample {
+  const askedAtMs = timers.now();
+  const wallMs = toMs(timers.timestamp());
+  return { wallMs, askedAtMs, readAtMs: timers.now() };
+}
+
+/** Corrects a clock's `zeroMs` if a sample clearly contradicts it. A slow reply is vague, and so changes nothing. */
+function estimateZero(previousMs: number, { wallMs, askedAtMs, readAtMs }: Sample): number {
+  const nearestMs = Math.min(Math.max(previousMs, wallMs - readAtMs), wallMs - askedAtMs);
+  return Math.abs(nearestMs - previousMs) > JITTER_MS ? nearestMs : previousMs;
+}
+
+function agree(a: Pick<KnownClock, "zeroMs">, b: Pick<KnownClock, "zeroMs">): boolean {
   return Math.abs(a.zeroMs - b.zeroMs) <= MAX_SKEW_MS;
 }

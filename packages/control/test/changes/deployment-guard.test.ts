@@ -18,7 +18,7 @@ type Server = Awaited<ReturnType<typeof startRedis>>;
 
 /** The servers whose uptime gets three more digits. */
 const aged = new WeakSet<Server>();
-const age = (script: string) => script.replace("uptime or ''", "uptime .. '999'");
+const age = (script: string) => script.replace("uptimeSeconds or ''", "uptimeSeconds .. '999'");
 
 async function startBoth(t: TestContext) {
   const both = await Promise.all([startRedis(), startRedis()]);
