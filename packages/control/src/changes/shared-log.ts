@@ -32,10 +32,10 @@ import {
   tryParseChange,
   weightOf,
 } from "./change-log.ts";
-import { DeploymentGuard } from "./deployment-guard.ts";
-import { OwnCopy, type OwnCopyOptions } from "./own-copy.ts";
+import { DeploymentGuard } from "./sync/deployment-guard.ts";
+import { LocalLog, type LocalLogOptions } from "./sync/local-log.ts";
 
-export interface SharedLogOptions extends OwnCopyOptions {
+export interface SharedLogOptions extends LocalLogOptions {
   /** The maximum size of the changes that are no longer in force. Beyond it, the older half is dropped. */
   readonly historyBytes?: number;
   /** How many successful polls of the primary to wait between choosing that half and dropping it. */
@@ -77,7 +77,7 @@ export class SharedLog implements LogReplica {
   /** By the name of a copy: how far it has been read, and both digests after the last read. */
   readonly #cursors = new Map<string, { position: number; digests: string }>();
   readonly #options: SharedLogOptions;
-  readonly #own: OwnCopy;
+  readonly #own: LocalLog;
   /** One exchange with the primary at a time. */
   readonly #withPrimary = createQueue();
 
@@ -88,7 +88,7 @@ export class SharedLog implements LogReplica {
     this.guard = new DeploymentGuard(this.log, drawSecret);
     this.#syncedAtMs = options.timers.now();
     this.#options = options;
-    this.#own = new OwnCopy(this.log, options);
+    this.#own = new LocalLog(this.log, options);
   }
 
   /** Starts to follow the other copies. */

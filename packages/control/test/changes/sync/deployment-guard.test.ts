@@ -5,14 +5,14 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
-import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
-import { Database } from "../../../server/src/node/database/database.ts";
-import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
-import type { Change } from "../../src/changes/change-log.ts";
-import { Problems } from "../../src/changes/problems.ts";
-import { SharedLog } from "../../src/changes/shared-log.ts";
-import { SharedClock } from "../../src/cluster/shared-clock.ts";
-import { ThroughRedis } from "../../src/cluster/through-redis.ts";
+import { SavedChanges } from "../../../../server/src/node/changes/saved-changes.ts";
+import { Database } from "../../../../server/src/node/database/database.ts";
+import { createLogLines, createManualTimers } from "../../../../server/test/service-support.ts";
+import type { Change } from "../../../src/changes/change-log.ts";
+import { Problems } from "../../../src/changes/problems.ts";
+import { SharedLog } from "../../../src/changes/shared-log.ts";
+import { SharedClock } from "../../../src/cluster/shared-clock.ts";
+import { ThroughRedis } from "../../../src/cluster/through-redis.ts";
 
 type Server = Awaited<ReturnType<typeof startRedis>>;
 

@@ -1,8 +1,8 @@
 // Keeps a log of changes from reaching the Redis of another deployment: docs/design/changes.md.
 
-import { toMs } from "../base/dates.ts";
-import type { LogPage } from "../cluster/cluster.ts";
-import type { ChangeLog } from "./change-log.ts";
+import { toMs } from "../../base/dates.ts";
+import type { LogPage } from "../../cluster/cluster.ts";
+import type { ChangeLog } from "../change-log.ts";
 
 const FOREIGN =
   "this Redis may belong to another deployment, so this node exchanges no changes with it. To switch to that " +

@@ -2,15 +2,15 @@
 // them sees another one half done.
 
 import { messageOf } from "tidegate/internal/platform";
-import { toMs } from "../base/dates.ts";
-import { createQueue } from "../base/queue.ts";
-import { inSlices, mapSteps, type Steps, type Timers } from "../base/timers.ts";
-import type { LogHead, LogPage, LogWrite } from "../cluster/cluster.ts";
-import type { SharedClock } from "../cluster/shared-clock.ts";
-import { type Change, type ChangeLog, parseChange } from "./change-log.ts";
-import type { Problems } from "./problems.ts";
+import { toMs } from "../../base/dates.ts";
+import { createQueue } from "../../base/queue.ts";
+import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
+import type { LogHead, LogPage, LogWrite } from "../../cluster/cluster.ts";
+import type { SharedClock } from "../../cluster/shared-clock.ts";
+import { type Change, type ChangeLog, parseChange } from "../change-log.ts";
+import type { Problems } from "../problems.ts";
 
-export interface OwnCopyOptions {
+export interface LocalLogOptions {
   /** Undefined if this node keeps no file. */
   readonly file: { save(log: ChangeLog, coming?: readonly Change[]): Promise<void> } | undefined;
   readonly timers: Timers;
@@ -20,12 +20,12 @@ export interface OwnCopyOptions {
   readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
 }
 
-export class OwnCopy {
+export class LocalLog {
   readonly #log: ChangeLog;
-  readonly #options: OwnCopyOptions;
+  readonly #options: LocalLogOptions;
   readonly #queue = createQueue();
 
-  constructor(log: ChangeLog, options: OwnCopyOptions) {
+  constructor(log: ChangeLog, options: LocalLogOptions) {
     this.#log = log;
     this.#options = options;
   }
