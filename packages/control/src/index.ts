@@ -4,7 +4,6 @@ export { type Action, isAction, runAction } from "./changes/actions.ts";
 export {
   CHANGE_KINDS,
   type Change,
-  ChangeLog,
   type ChangeTarget,
   DAMAGED,
   endOf,
@@ -12,7 +11,8 @@ export {
   isKnown,
   parseChange,
   sizeOf,
-} from "./changes/change-log.ts";
+} from "./changes/change.ts";
+export { ChangeLog } from "./changes/change-log.ts";
 export {
   defineOverride,
   defineWithOverrides,
@@ -33,7 +33,7 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export { isBlockedSince, layered, optionsOf, policyUnder } from "./changes/layers.ts";
-export { LivePolicies, type PolicySet } from "./changes/live-policies.ts";
+export { LivePolicies } from "./changes/live-policies.ts";
 export { LivePolicy } from "./changes/live-policy.ts";
 export {
   applyEdits,
@@ -48,8 +48,10 @@ export {
   type PolicyRules,
   type ProposedPolicy,
 } from "./changes/policy-rules.ts";
+export type { PolicySet } from "./changes/policy-table.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
-export { SharedLog, splitIntoPages } from "./changes/shared-log.ts";
+export { SharedLog } from "./changes/shared-log.ts";
+export { splitIntoPages } from "./changes/sync/replica-sync.ts";
 export {
   fingerprintOf,
   HISTORY_DEFAULTS,

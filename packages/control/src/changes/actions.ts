@@ -2,7 +2,7 @@
 
 import type { Limiter } from "tidegate";
 import { resetInStore } from "tidegate/internal/service";
-import type { Change, ChangeTarget } from "./change-log.ts";
+import type { Change, ChangeTarget } from "./change.ts";
 
 export type Action = ChangeTarget & Pick<Change, "limit" | "previous">;
 

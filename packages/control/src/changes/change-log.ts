@@ -1,67 +1,14 @@
-// The log of changes made at run time: a set, in which the last change of each target counts. Logs are merged by their
-// union, in any order. So every copy, in Redis, in a file or on a peer, can restore every other.
+// The log of changes made at run time. It is a set, in which the last change of each target counts. A target is a
+// policy, or the plan, the override or a grant of one key. Logs are merged by their union, in any order, so every copy,
+// in Redis, in a file or on a peer, can restore every other. Times are in ISO 8601, and are compared as strings.
 
-import { hash } from "node:crypto";
-import type { LimitStatus } from "tidegate";
-import { canonicalKey, type PolicyIds } from "tidegate/internal/options";
+import { canonicalKey } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
-import type { Grant } from "tidegate/internal/service";
 import { toIso, toMs } from "../base/dates.ts";
-import type { Steps } from "../base/timers.ts";
-import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
-import type { PolicyEdits } from "./policy-edits.ts";
-
-/** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
-export const CHANGE_KINDS = [
-  "policy",
-  "plan",
-  "override",
-  "grant",
-  "reset",
-  "reset-limit",
-  "unblock",
-] as const;
-
-export interface Change {
-  readonly id: string;
-  readonly revision: number;
-  readonly at: string;
-  readonly author: string;
-  /** Name of the token or certificate. */
-  readonly caller: string;
-  readonly reason: string;
-  readonly kind: (typeof CHANGE_KINDS)[number];
-  readonly policy: string;
-  /** Absent for a policy. */
-  readonly key?: string | undefined;
-  /** Only for a grant: tells it from the other grants of its key. */
-  readonly grantId?: string | undefined;
-  /** For a reset: its options. */
-  readonly limit?: string | undefined;
-  readonly previous?: boolean | undefined;
-  /** The value before the change. For a reset, it is the status of the key's limits. */
-  readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
-  /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */
-  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
-  readonly summary: string;
-  /** Id of the change that this one undoes. */
-  readonly undoes?: string | undefined;
-  /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
-  readonly wasSet: boolean;
-  readonly isSet: boolean;
-  /** Id of the previous change of the same target. */
-  readonly replaces?: string | undefined;
-  /** Hash of the definition that the file had for the target then. */
-  readonly fileDigest?: string | undefined;
-  /** The override's limits and units that its policy did not have at that time. See LivePolicy.lacks(). */
-  readonly adds?: readonly string[] | undefined;
-  /** For an override with limits: the ids that its policy had at that time. */
-  readonly ids?: PolicyIds | undefined;
-}
-
-/** The subject of a change. A key's plan and its other override are separate targets, which change independently. */
-export type ChangeTarget = Pick<Change, "kind" | "policy" | "key" | "grantId">;
+import { drawBytes } from "../base/random.ts";
+import type { Steps, Timers } from "../base/timers.ts";
+import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
+import { type Change, type ChangeTarget, endOf, inOrder, sizeOf, weightOf } from "./change.ts";
 
 export class ChangeLog {
   /** The log's creation time plus random characters. It encrypts the ids of denials. The oldest secret wins a merge. */
@@ -70,23 +17,41 @@ export class ChangeLog {
   home: string | undefined;
   /** The time of the compaction cutoff. Changes that had ended or been replaced by then are dropped. */
   compactedAt = "";
-  revision = 0;
-  /** The sum of the weights of all changes. */
-  digest = 0;
-  /** The size of all changes, as JSON. */
-  bytes = 0;
-  /** In the order of their arrival. */
-  changes: Change[] = [];
   /** The time of the last change, or of the last update that found nothing to change. */
   lastAt = "";
+  /** The highest revision so far, including those of dropped changes. */
+  revision = 0;
+  #changes: Change[] = [];
+  #digest = 0;
+  #bytes = 0;
   readonly #byId = new LargeMap<Change>();
   /** The latest change of each target, by policy and target name. */
   readonly #latest = new Map<string, LargeMap<Change>>();
   /** By id: when a change was replaced by an author who had seen it. */
-  readonly #replaced = new Map<string, string>();
+  readonly #replacedAt = new Map<string, string>();
 
   constructor(secret: string) {
     this.secret = secret;
+  }
+
+  /** In the order of their arrival. */
+  get changes(): readonly Change[] {
+    return this.#changes;
+  }
+
+  /** The sum of the weights of all changes. Logs with the same changes have the same digest. */
+  get digest(): number {
+    return this.#digest;
+  }
+
+  /** The size of all changes, as JSON. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  head(): LogHead {
+    const { digest, secret, compactedAt, lastAt } = this;
+    return { digest, secret, compactedAt, lastAt };
   }
 
   find(id: string): Change | undefined {
@@ -115,7 +80,7 @@ export class ChangeLog {
 
   /** Whether the author of a later change has seen this one. */
   isReplaced({ id }: Change): boolean {
-    return this.#replaced.has(id);
+    return this.#replacedAt.has(id);
   }
 
   /** Returns a time after that of all changes, even if the clock of this node is behind. */
@@ -132,74 +97,90 @@ export class ChangeLog {
   /** Adds a change that the log lacks. */
   add(change: Change): void {
     const { at, replaces } = change;
-    this.#count(change, 1);
+    this.#changes.push(change);
     this.#byId.set(change.id, change);
-    this.changes.push(change);
+    if (replaces !== undefined) this.#replacedAt.set(replaces, at);
+    this.#setIfLatest(change);
+
+    this.#digest = (this.#digest + weightOf(change)) % DIGEST_RANGE;
+    this.#bytes += sizeOf(change);
     this.revision = Math.max(this.revision, change.revision);
     if (at > this.lastAt) this.lastAt = at;
-    if (replaces !== undefined) this.#replaced.set(replaces, at);
-    this.#index(change);
-  }
-
-  #index(change: Change): void {
-    const latest = this.#latest.get(change.policy) ?? new LargeMap<Change>();
-    const name = nameOfTarget(change);
-    const last = latest.get(name);
-    if (last === undefined || inOrder(change, last) > 0) latest.set(name, change);
-    this.#latest.set(change.policy, latest);
   }
 
   /** Drops the changes for which `isOver` returns true. Returns those that were the last of their target. */
   *drop(isOver: (change: Change) => boolean): Steps<Change[]> {
     const kept: Change[] = [];
-    const ended: Change[] = [];
-    for (const change of this.changes) {
+    const droppedLatest: Change[] = [];
+    for (const change of this.#changes) {
       yield;
       if (!isOver(change)) {
         kept.push(change);
         continue;
       }
-      this.#count(change, -1);
-      this.#byId.delete(change.id);
-      this.#replaced.delete(change.replaces ?? "");
-      if (this.latest(change) !== change) continue;
-      const latest = this.#latest.get(change.policy)!;
-      latest.delete(nameOfTarget(change));
-      if (latest.size === 0) this.#latest.delete(change.policy);
-      ended.push(change);
+      if (this.latest(change) === change) droppedLatest.push(change);
+      this.#forget(change);
     }
-    this.changes = kept;
+    this.#changes = kept;
+    if (droppedLatest.length === 0) return [];
+
     // An earlier change may be the last of its target again.
-    for (const change of ended.length > 0 ? kept : []) {
-      this.#index(change);
+    for (const change of kept) {
+      this.#setIfLatest(change);
       yield;
     }
-    return ended;
+    return droppedLatest;
   }
 
   /** Returns when a change ends or was replaced, in milliseconds since the epoch. */
   overAt(change: Change): number {
     if (this.latest(change) === change) return Math.max(toMs(change.at), endOf(change));
-    return toMs(this.#replaced.get(change.id) ?? change.at);
+    return toMs(this.#replacedAt.get(change.id) ?? change.at);
   }
 
-  /** Returns the changes after a position, or none if the digest is `known`. */
-  read(known: number, after: number): Omit<LogPage, "wallMs"> {
-    const { digest, secret, compactedAt, lastAt, changes } = this;
+  /** Returns a page of the changes after a position, or none if the reader already has this log's digest. */
+  read(knownDigest: number, after: number): Omit<LogPage, "wallMs"> {
+    const { length } = this.#changes;
+    const start = knownDigest === this.#digest ? length : Math.min(after, length);
+
     const entries: string[] = [];
-    let position = known === digest ? changes.length : Math.min(after, changes.length);
-    for (let bytes = 0; position < changes.length && bytes < PAGE_BYTES; position += 1) {
-      entries.push(JSON.stringify(changes[position]));
-      bytes += entries.at(-1)!.length;
+    let bytes = 0;
+    while (start + entries.length < length && bytes < PAGE_BYTES) {
+      const json = JSON.stringify(this.#changes[start + entries.length]);
+      entries.push(json);
+      bytes += json.length;
     }
-    const isLast = position === changes.length;
-    return { digest, secret, compactedAt, lastAt, entries, position, isLast };
+
+    const position = start + entries.length;
+    return { ...this.head(), entries, position, isLast: position === length };
   }
 
-  #count(change: Change, sign: 1 | -1): void {
-    this.digest = (this.digest + sign * weightOf(change) + DIGEST_RANGE) % DIGEST_RANGE;
-    this.bytes += sign * sizeOf(change);
+  #setIfLatest(change: Change): void {
+    const byTarget = this.#latest.get(change.policy) ?? new LargeMap<Change>();
+    const name = nameOfTarget(change);
+    const last = byTarget.get(name);
+    if (last === undefined || inOrder(change, last) > 0) byTarget.set(name, change);
+    this.#latest.set(change.policy, byTarget);
   }
+
+  /** Removes a change from the totals and the indexes. */
+  #forget(change: Change): void {
+    this.#digest = (this.#digest - weightOf(change) + DIGEST_RANGE) % DIGEST_RANGE;
+    this.#bytes -= sizeOf(change);
+    this.#byId.delete(change.id);
+    if (change.replaces !== undefined) this.#replacedAt.delete(change.replaces);
+
+    const byTarget = this.#latest.get(change.policy);
+    const name = nameOfTarget(change);
+    if (byTarget?.get(name) !== change) return;
+    byTarget.delete(name);
+    if (byTarget.size === 0) this.#latest.delete(change.policy);
+  }
+}
+
+/** Returns a secret for a new log. */
+export function drawSecret(timers: Pick<Timers, "timestamp">): string {
+  return `${timers.timestamp()} ${drawBytes(32).toString("base64url")}`;
 }
 
 function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
@@ -209,58 +190,4 @@ function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
   return kind === "plan" && !key.startsWith("**")
     ? canonicalKey(key)
     : `**${kind} ${canonicalKey(key)}`;
-}
-
-/** A newer version may have written a change of another kind. */
-export function isKnown({ kind }: ChangeTarget): boolean {
-  return CHANGE_KINDS.includes(kind);
-}
-
-/** Orders changes by time. */
-export function inOrder(a: Change, b: Change): number {
-  if (a.at !== b.at) return a.at < b.at ? -1 : 1;
-  return a.revision - b.revision || (a.id < b.id ? -1 : 1);
-}
-
-/** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
-export function endOf({ kind, isSet, after }: Change): number {
-  if (!isSet) return 0;
-  return kind === "grant" ? toMs((after as Grant).periodEnd) : untilOf(after as OverrideDefinition);
-}
-
-export function sizeOf(change: Change): number {
-  return Buffer.byteLength(JSON.stringify(change));
-}
-
-/** Returns the number that a change adds to the digest of a log. */
-export function weightOf({ id }: Change): number {
-  return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
-}
-
-export function entryOf(change: Change): LogEntry {
-  return [weightOf(change), JSON.stringify(change)];
-}
-
-/** @throws Error if the string is not a valid change. The message never quotes it, since it may hold personal data. */
-export function parseChange(text: string): Change {
-  const change = tryParseChange(text);
-  if (change === undefined) throw new Error(DAMAGED);
-  return change;
-}
-
-export function tryParseChange(text: string): Change | undefined {
-  try {
-    const change = JSON.parse(text) as Change;
-    return isChange(change) ? change : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-export const DAMAGED = "the change log is damaged, or was written by a newer version";
-
-function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
-  const hasValue = !isSet || (typeof after === "object" && after !== null);
-  const areStrings = [id, at, kind, policy, key].every((value) => typeof value === "string");
-  return areStrings && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
 }

@@ -26,11 +26,12 @@ export function defineOverride({
   unlimited,
   until,
 }: OverrideOptions): OverrideDefinition {
-  // Absent, not undefined: the result is compared with definitions that were read from JSON.
+  // Unset fields are absent, not undefined, because the result is compared with definitions that were read from JSON.
   const end = until === undefined ? {} : { until: toIso(toMs(until)) };
-  if (plan !== undefined || limits !== undefined)
-    return { ...(plan && { plan }), ...(limits && { limits }), ...(only && { only }), ...end };
-  return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
+  if (plan === undefined && limits === undefined) {
+    return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
+  }
+  return { ...(plan && { plan }), ...(limits && { limits }), ...(only && { only }), ...end };
 }
 
 /** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
@@ -49,7 +50,8 @@ export function defineWithOverrides(options: PolicyOptions): object {
     key: override.key,
     ...defineOverride(override),
   }));
-  return { ...definePolicy(options), ...(overrides.length > 0 && { overrides }) };
+  const definition = definePolicy(options);
+  return overrides.length === 0 ? definition : { ...definition, overrides };
 }
 
 export function summarizeLimits(limits: readonly Limit[]): string {
@@ -57,13 +59,12 @@ export function summarizeLimits(limits: readonly Limit[]): string {
 }
 
 export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): string {
-  const remarks = [
-    ...(shadow === true ? ["shadow"] : []),
-    ...Object.entries(plans).map(
-      ([plan, planLimits]) => `plan ${plan}: ${summarizeLimits(planLimits)}`,
-    ),
-  ];
-  return [summarizeLimits(limits), ...remarks.map((remark) => `(${remark})`)].join(" ");
+  const phrases = [summarizeLimits(limits)];
+  if (shadow === true) phrases.push("(shadow)");
+  for (const [plan, planLimits] of Object.entries(plans)) {
+    phrases.push(`(plan ${plan}: ${summarizeLimits(planLimits)})`);
+  }
+  return phrases.join(" ");
 }
 
 /** @param policy undefined if it no longer exists. */
@@ -83,16 +84,19 @@ function describeEffect(
   policy: PolicyOptions | undefined,
 ): string {
   const { plan, limits, only, unlimited } = override;
-  if (limits === undefined)
-    return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
+  if (limits === undefined) {
+    if (plan !== undefined) return `plan ${plan}`;
+    return unlimited === true ? "unlimited" : "blocked";
+  }
+
   const summary = summarizeLimits(limits);
   if (only) return `only ${summary}`;
   if (plan !== undefined) return `plan ${plan} with ${summary}`;
+  if (policy === undefined) return summary;
   // The limits that stay depend on the plan of each request.
-  if (policy?.plans !== undefined) return `${summary} (the other limits stay)`;
-  const kept = policy
-    ? writtenLimits(name, policy, {}).filter((limit) => !isReplaced(limit, limits))
-    : [];
+  if (policy.plans !== undefined) return `${summary} (the other limits stay)`;
+
+  const kept = writtenLimits(name, policy, {}).filter((limit) => !isReplaced(limit, limits));
   return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
 }
 
@@ -102,16 +106,23 @@ export function summarizeReplaced(
   name: string,
   policy: PolicyOptions,
 ): string {
-  const plans = plan === undefined ? [undefined, ...Object.keys(policy.plans ?? {})] : [plan];
-  const lists = plans.map((plan) =>
-    summarizeLimits(
-      writtenLimits(name, policy, { plan }).filter((limit) => only || isReplaced(limit, limits)),
-    ),
+  const summarizeFor = (planName: string | undefined) => {
+    const written = writtenLimits(name, policy, { plan: planName });
+    return summarizeLimits(written.filter((limit) => only || isReplaced(limit, limits)));
+  };
+  if (plan !== undefined) return summarizeFor(plan);
+
+  const standard = summarizeFor(undefined);
+  const byPlan = Object.keys(policy.plans ?? {}).map((planName) => ({
+    planName,
+    summary: summarizeFor(planName),
+  }));
+  if (byPlan.every(({ summary }) => summary === standard)) return standard;
+
+  const remarks = byPlan.map(
+    ({ planName, summary }) => `(plan ${planName}: ${summary || "nothing"})`,
   );
-  if (lists.every((list) => list === lists[0])) return lists[0]!;
-  return lists
-    .map((list, at) => (at === 0 ? list || "nothing" : `(plan ${plans[at]}: ${list || "nothing"})`))
-    .join(" ");
+  return [standard || "nothing", ...remarks].join(" ");
 }
 
 function isReplaced(limit: Limit, by: readonly Limit[]): boolean {

@@ -1,4 +1,5 @@
-// The policies of the configuration file, indexed for the changes that replace parts of them.
+// The policies of the configuration file, indexed for the changes that replace parts of them. A policy from an
+// application's code has the same form, both in that application and in a service that shows it.
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
@@ -11,11 +12,12 @@ import {
 } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
 import type { Steps } from "../base/timers.ts";
-import type { Change } from "./change-log.ts";
+import type { Change } from "./change.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
 
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
+  /** The ids of its limits. Overrides refer to limits by them. */
   readonly ids: PolicyIds;
   /** By canonical key. */
   readonly overrides: LargeMap<OverrideOptions>;
@@ -44,17 +46,40 @@ export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePo
   const definition = definePolicy(options);
   const overrides = new LargeMap<OverrideOptions>();
   const digest = createHash("sha256").update(JSON.stringify(definition));
-  const { limits, plans = {} } = definition;
-  let table: CompiledPolicy["overrides"] | undefined;
+  const pin = createPinner(name, definition);
+
   for (const written of options.overrides ?? []) {
-    // Pin the override to the file's limits, so that it replaces the same limit even after the policy is changed.
-    if (written.limits) table ??= compileWithoutNode(name, { limits, plans }).overrides;
-    const override = table?.pin(written) ?? written;
+    const override = pin(written);
     overrides.set(canonicalKey(override.key), override);
     digest.update(JSON.stringify([override.key, defineOverride(override)]));
     yield;
   }
   return { definition, ids: readPolicyIds(definition), overrides, digest: digest.digest("base64") };
+}
+
+export function* indexPublished(
+  name: string,
+  { options, regions }: PublishedPolicy,
+): Steps<FilePolicy> {
+  const file = yield* indexPolicy(name, options);
+  return { ...file, published: { options, region: regions[0] ?? "" } };
+}
+
+/**
+ * Returns a function that ties an override to the file's limits, so that it replaces the same limit even after the
+ * policy is changed. The policy is compiled only once an override has limits.
+ */
+function createPinner(name: string, { limits, plans = {} }: PolicyDefinition) {
+  let table: CompiledPolicy["overrides"] | undefined;
+  return (override: OverrideOptions): OverrideOptions => {
+    if (override.limits) table ??= compileWithoutNode(name, { limits, plans }).overrides;
+    return table?.pin(override) ?? override;
+  };
+}
+
+/** Whether a policy is from this node's file or code, and not published by another process. */
+export function isConfigured(file: FilePolicy | undefined): boolean {
+  return file !== undefined && file.published === undefined;
 }
 
 /** Returns the definition of a policy, or of its override for `key`; null if there is none. */
@@ -69,13 +94,19 @@ export function definitionIn(
 
 /** Returns a short hash of a definition; undefined for none. */
 export function digestOf(definition: unknown): string | undefined {
-  return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
+  return definition === null ? undefined : shortHash(definition);
 }
 
-/** Returns the hash of a node's own policies. */
-export function hashOf(all: readonly { name: string; file: FilePolicy | undefined }[]): string {
-  const own = all.flatMap(({ name, file }) => (file && !file.published ? name + file.digest : []));
-  return digestOf(own.join())!;
+function shortHash(value: unknown): string {
+  return hash("sha256", JSON.stringify(value)).slice(0, 8);
+}
+
+/** Returns the hash of the policies that a node has configured. */
+export function hashOf(
+  policies: readonly { name: string; file: FilePolicy | undefined }[],
+): string {
+  const configured = policies.filter(({ file }) => isConfigured(file));
+  return shortHash(configured.map(({ name, file }) => `${name}${file?.digest}`).join());
 }
 
 /** The hash of a node without policies of its own. */

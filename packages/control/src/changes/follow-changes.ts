@@ -3,7 +3,8 @@
 import type { Grant } from "tidegate/internal/service";
 import type { Logger } from "../base/logger.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
-import { type Change, type ChangeLog, isKnown } from "./change-log.ts";
+import { type Change, isKnown } from "./change.ts";
+import { ChangeLog, drawSecret } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 import { Problems } from "./problems.ts";
@@ -19,6 +20,7 @@ export interface Follower {
 export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | "log"> {
   readonly logger: Logger;
   readonly readiness?: { readonly hasOutage: () => boolean };
+  /** The file in which the node saves its log, if it has one. */
   readonly file?: SharedLogOptions["file"];
   /** The log from that file. */
   readonly saved?: ChangeLog | undefined;
@@ -30,19 +32,24 @@ export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | 
 export function followChanges(options: FollowerOptions, rules: PolicyRules): Follower {
   const { timers, sharedClock, file, saved } = options;
   const problems = new Problems(options.logger, timers);
-  let isStopped = false;
-  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
-    if (isStopped) return;
-    reportUnknown(problems, added);
-    applyGrants(options, changes.log, [...added, ...dropped]);
-    await policies.apply([...added, ...dropped]);
-    options.applied(added.filter(isKnown));
-  };
   reportUnknown(problems, saved?.changes ?? []);
+
+  const log = saved ?? new ChangeLog(drawSecret(timers));
+  const policies = new LivePolicies({ ...options, problems, log }, rules);
+  applyGrants(options, log, log.changes);
+
+  let isStopped = false;
+  async function changed(added: readonly Change[], dropped: readonly Change[]): Promise<void> {
+    if (isStopped) return;
+    const affected = [...added, ...dropped];
+    reportUnknown(problems, added);
+    applyGrants(options, log, affected);
+    await policies.apply(affected);
+    options.applied(added.filter(isKnown));
+  }
   const hasOutage = () => options.readiness?.hasOutage() === true;
-  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, saved);
-  const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
-  applyGrants(options, changes.log, changes.log.changes);
+  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, log);
+
   const stopExpiry = timers.every(POLL_MS, () => {
     policies.expire();
     problems.expire();

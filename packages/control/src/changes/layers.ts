@@ -1,8 +1,9 @@
 // Layers run-time changes over the file: computes a key's override, and finds file edits that a change hides.
+// "Written" means written in the configuration file, or in the code of an application.
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
-import type { Change, ChangeTarget } from "./change-log.ts";
+import type { Change, ChangeTarget } from "./change.ts";
 import {
   isPlanOnly,
   type OverrideDefinition,
@@ -10,7 +11,7 @@ import {
   untilOf,
 } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
-import { applyEdits, summarizeEdits } from "./policy-edits.ts";
+import { applyEdits, type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
 
 /**
  * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
@@ -21,18 +22,19 @@ export function layered(
   plan: OverrideOptions | undefined,
   other: OverrideOptions | undefined,
 ): OverrideOptions | undefined {
-  const top = other ?? (written && !isPlanOnly(written) ? written : undefined);
-  const below = plan ?? written;
-  if (top === undefined || top === below) return below;
-  if (
-    top.limits === undefined ||
-    top.only ||
-    other?.plan !== undefined ||
-    below?.plan === undefined
-  )
-    return top;
-  const { until } = untilOf(below) < untilOf(top) ? below : top;
-  return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
+  const base = plan ?? written;
+  const writtenOther = written !== undefined && !isPlanOnly(written) ? written : undefined;
+  const top = other ?? writtenOther;
+  if (top === undefined || top === base) return base;
+
+  // Only limits can be combined with a plan, and only if they neither stand alone nor name a plan themselves.
+  const takesPlan = top.limits !== undefined && !top.only && other?.plan === undefined;
+  if (!takesPlan || base?.plan === undefined) return top;
+
+  // The combination ends with the earlier of the two.
+  const combined = { ...top, plan: base.plan };
+  const { until } = untilOf(base) < untilOf(top) ? base : top;
+  return until === undefined ? combined : { ...combined, until };
 }
 
 /** Whether a change is about the override of a key: its plan, or the rest. */
@@ -46,7 +48,9 @@ export function optionsOf({ key, after }: Change): OverrideOptions {
 }
 
 export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
-  for (const change of changes) if (isAboutOverride(change)) yield change.key!;
+  for (const change of changes) {
+    if (isAboutOverride(change)) yield change.key!;
+  }
 }
 
 /**
@@ -63,42 +67,55 @@ export function policyUnder(
   written: PolicyDefinition | undefined,
 ): PolicyDefinition | undefined {
   if (value === null) return written;
-  return "edits" in value
-    ? written && applyEdits(written, value).definition
-    : (value as PolicyDefinition);
+  if (!("edits" in value)) return value as PolicyDefinition;
+  return written === undefined ? undefined : applyEdits(written, value).definition;
 }
 
-/** Reports an edit of the file that has no effect, because an older change replaces it, or the other way round. */
-export function findHidden(
-  { kind, policy, key, after, fileDigest, author, revision }: Change,
-  file: FilePolicy | undefined,
-): string | undefined {
-  const written = definitionIn(file, key);
+/** Describes an edit of the file that has no effect, because an older change replaces it, or the other way round. */
+export function findHidden(change: Change, file: FilePolicy | undefined): string | undefined {
   const source = file?.code || file?.published ? "code" : "file";
-  if (after !== null && "edits" in after) {
-    const { missing, hides } = applyEdits(file!.definition, after);
-    if (missing.length > 0)
-      return (
-        `change #${revision} edits a limit or unit that policy ${policy} no longer has in the ${source}, so this ` +
-        `has no effect: ${summarizeEdits({ edits: missing })}; edit the policy again, or revert it`
-      );
-    if (!hides) return undefined;
-  } else if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after))
-    return undefined;
-  // A plan and another override replace only their own kind.
-  if (
-    key !== undefined &&
-    written &&
-    isPlanOnly(written as OverrideDefinition) !== (kind === "plan")
-  )
-    return undefined;
-  const [subject, command] =
-    kind === "policy"
-      ? [`policy ${policy}`, "policy revert"]
-      : [
-          `the override for ${JSON.stringify(key)} in ${policy}`,
-          `override remove${kind === "plan" ? " --plan" : ""}`,
-        ];
-  const edited = `was edited in the ${source}`;
-  return `${subject} ${edited}, but a change by ${author} replaces it; \`tidegate ${command}\` removes that change`;
+  if (file !== undefined && isEdits(change.after)) {
+    const { missing, hides } = applyEdits(file.definition, change.after);
+    if (missing.length > 0) return describeMissing(change, { edits: missing }, source);
+    return hides ? describeHidden(change, source) : undefined;
+  }
+  return hidesLaterEdit(change, definitionIn(file, change.key))
+    ? describeHidden(change, source)
+    : undefined;
+}
+
+function isEdits(value: Change["after"]): value is PolicyEdits {
+  return value !== null && "edits" in value;
+}
+
+/** Whether the file was edited after a change, to another value than that of the change. */
+function hidesLaterEdit(
+  { kind, key, after, fileDigest }: Change,
+  written: Change["after"],
+): boolean {
+  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
+  if (key === undefined || written === null) return true;
+  // A plan replaces only a plan, and another override only another override.
+  return isPlanOnly(written as OverrideDefinition) === (kind === "plan");
+}
+
+function describeMissing(
+  { revision, policy }: Change,
+  missing: PolicyEdits,
+  source: string,
+): string {
+  return (
+    `change #${revision} edits a limit or unit that policy ${policy} no longer has in the ${source}, so this ` +
+    `has no effect: ${summarizeEdits(missing)}; edit the policy again, or revert it`
+  );
+}
+
+function describeHidden({ kind, policy, key, author }: Change, source: string): string {
+  const describe = (subject: string, command: string) =>
+    `${subject} was edited in the ${source}, but a change by ${author} replaces it; ` +
+    `\`tidegate ${command}\` removes that change`;
+
+  if (kind === "policy") return describe(`policy ${policy}`, "policy revert");
+  const command = kind === "plan" ? "override remove --plan" : "override remove";
+  return describe(`the override for ${JSON.stringify(key)} in ${policy}`, command);
 }

@@ -1,118 +1,166 @@
-// The policies in force: those of the file, with the changes made at run time on top. An override changes in place. A
-// changed policy is built beside the old one, in slices, and then replaces it at once.
+// The policies in force: those of the file, with the changes made at run time on top. In an application, its code takes
+// the place of the file. A service also shows the policies that applications have published.
+//
+// An override changes in place. A changed policy is built beside the old one, and then replaces it at once. Such
+// updates run one after another, in slices, so that they delay no request. Only edits by the code apply synchronously.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import type { DashboardHandle, PolicyEntries } from "tidegate/internal";
-import { canonicalKey, optionError, validateName } from "tidegate/internal/options";
+import { canonicalKey, validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
 import { createQueue } from "../base/queue.ts";
 import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
 import type { SharedClock } from "../cluster/shared-clock.ts";
-import { collectPolicyFacts } from "../traffic/policy-facts.ts";
-import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import type { Change, ChangeLog, ChangeTarget } from "./change-log.ts";
+import type { Change, ChangeTarget } from "./change.ts";
+import type { ChangeLog } from "./change-log.ts";
 import type { OverrideDefinition } from "./definitions.ts";
 import {
   definitionIn,
   type FilePolicy,
   hashOf,
   indexPolicy,
+  indexPublished,
+  isConfigured,
   type PolicySource,
   type PublishedPolicy,
 } from "./file-policies.ts";
+import { findKeyChanges, fitsPolicy } from "./key-overrides.ts";
 import { overriddenKeys, policyUnder } from "./layers.ts";
-import { compilerFor, type LivePolicy } from "./live-policy.ts";
-import { type BuildContext, PolicyBuild } from "./policy-build.ts";
+import { type CompilerOptions, compilerFor, type LivePolicy } from "./live-policy.ts";
+import {
+  type BuildContext,
+  buildPolicy,
+  checkDefinition,
+  type PolicyBuild,
+} from "./policy-build.ts";
 import type { KeyForm, PolicyRules } from "./policy-rules.ts";
+import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import type { Problems } from "./problems.ts";
+import { planReload } from "./reload-plan.ts";
 
-/** The policies that a node's own configuration has. */
+/** The policies of a node's configuration file. */
 export interface PolicyFile {
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly sources?: Readonly<Record<string, PolicySource>>;
 }
 
-export interface LivePoliciesOptions {
+export interface LivePoliciesOptions extends PolicyTableOptions, CompilerOptions {
   /** The configuration that the service has started with. */
-  readonly configuration: PolicyFile & PolicySet & { readonly peers?: object | undefined };
-  readonly isShared: boolean;
-  readonly defaultCoordination: CoordinationName;
+  readonly configuration: PolicyFile & PolicySet & CompilerOptions["configuration"];
   /** An application ignores the changes of policies that its code does not have. */
   readonly isApplication?: boolean;
-  readonly entries: PolicyEntries;
-  /** The compiler of the library copy that created `entries`, which may differ from ours. */
-  readonly compilePolicy?: DashboardHandle["compilePolicy"];
-  readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
   readonly problems: Problems;
   readonly log: ChangeLog;
 }
 
-/** The policies in force. */
-export interface PolicySet {
-  readonly policies: Readonly<Record<string, PolicyOptions>>;
-  readonly defaultPolicy?: string | undefined;
-  readonly region?: string | undefined;
-}
+type PublishedPolicies = ReadonlyMap<string, PublishedPolicy>;
 
-const MAX_PROBLEMS = 20;
+const MAX_SHOWN_PROBLEMS = 20;
 /** A smaller step of the clock is not worth building all policies again. */
 const STEP_BACK_MS = 1_000;
 
+/** It has no policies until setFile() or setCode() is called. */
 export class LivePolicies {
-  readonly byName = new Map<string, LivePolicy>();
+  readonly byName: ReadonlyMap<string, LivePolicy>;
+  /** The revision of the log that the policies reflect. */
   revision = 0;
   /** Equal on nodes with the same policies in their files. */
   fileHash = "";
   /** Where the policies of the current file come from. */
   sources: PolicyFile["sources"];
   /** All policies that applications have published, even if this node hides them or its file replaces them. */
-  published: ReadonlyMap<string, PublishedPolicy> = new Map();
-  #isForeign = (_name: string) => false;
-  #inForce: PolicySet | undefined;
+  published: PublishedPolicies = new Map();
+
+  readonly #options: LivePoliciesOptions;
+  readonly #context: BuildContext;
+  readonly #table: PolicyTable;
   #rules: PolicyRules;
-  #isStopped = false;
-  /** The change that is being applied in slices. */
-  #running: Steps<unknown> | undefined;
+  #isForeign = (_name: string) => false;
   /** The highest clock reading so far, to detect a clock that is set back. */
   #latestMs = 0;
-  readonly #builds = new Map<string, PolicyBuild>();
-  readonly #context: BuildContext;
-  readonly #options: LivePoliciesOptions;
-  readonly #queue = createQueue();
 
-  /** Call setFile() next. */
+  readonly #queue = createQueue();
+  /** The update that is running in slices. */
+  #running: Steps<unknown> | undefined;
+  #isStopped = false;
+
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
     this.#rules = rules;
     this.#context = {
       log: options.log,
-      nowMs: () => {
-        const nowMs = options.sharedClock.nowMs();
-        this.#latestMs = Math.max(this.#latestMs, nowMs);
-        return nowMs;
-      },
+      nowMs: () => this.#readClock(),
       compile: compilerFor(options),
     };
+    this.#table = new PolicyTable(options);
+    this.byName = this.#table.policies;
   }
+
+  // Queries
 
   /** The same object until a policy changes. */
   get inForce(): PolicySet {
-    const { defaultPolicy, region } = this.#options.configuration;
-    this.#inForce ??= {
-      policies: Object.fromEntries(
-        Array.from(this.byName, ([name, policy]) => [name, policy.definition]),
-      ),
-      defaultPolicy,
-      region,
-    };
-    return this.#inForce;
+    return this.#table.snapshot();
   }
+
+  coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
+    return coordination ?? this.#options.defaultCoordination;
+  }
+
+  /** Returns the keys that forward auth and Envoy build for a policy. */
+  keyFormsOf(policy: string): readonly KeyForm[] {
+    return this.#rules.keyForms.get(policy) ?? [];
+  }
+
+  /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
+  inFile(policy: string, key: string | undefined): Change["after"] {
+    return definitionIn(this.#fileOf(policy), key);
+  }
+
+  /** Returns a published policy, unless the file replaces it. It also `differs` if this node uses other options. */
+  codeOf(name: string): PublishedPolicy | undefined {
+    const code = this.published.get(name);
+    const file = this.#fileOf(name);
+    if (code === undefined || isConfigured(file)) return undefined;
+    return file?.published?.options === code.options ? code : { ...code, differs: true };
+  }
+
+  /** Whether a change is in force for a target. */
+  hasChange(target: ChangeTarget): boolean {
+    return this.#options.log.inForce(target, this.#readClock()) !== undefined;
+  }
+
+  /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
+  findChange(policy: string, key: string): Change | undefined {
+    const build = this.#table.builds.get(policy);
+    if (build?.policy === undefined) return undefined;
+    const written = build.file?.overrides.get(canonicalKey(key));
+    if (build.policy.overrides.get(key) === written) return undefined;
+
+    const { plan, other } = findKeyChanges(build, key, this.#readClock());
+    return other ?? plan;
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
+  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
+    const rules = this.#rules;
+    if (kind === "policy") {
+      const current = this.#table.builds.get(name);
+      const file = current?.file;
+      const definition = policyUnder(value, file?.definition);
+      if (definition === undefined) return;
+      yield* checkDefinition(this.#context, { name, file, rules }, definition, current);
+    } else if (kind !== "grant" && value !== null) {
+      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
+    }
+  }
+
+  // Updates in slices
 
   /** Brings the policies up to date with the log, for these targets. */
   apply(targets: readonly ChangeTarget[]): Promise<unknown> {
-    return this.#run(this.#apply(targets));
+    return this.#enqueue(this.#applyTargets(targets));
   }
 
   /**
@@ -120,7 +168,7 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
-    const changed = await this.#run(this.#setFile(configuration.policies, rules));
+    const changed = await this.#enqueue(this.#reload(configuration.policies, rules));
     this.sources = configuration.sources;
     return changed ?? [];
   }
@@ -130,61 +178,13 @@ export class LivePolicies {
    * does not fit. `isForeign` finds the policies of other nodes, which report the problems with their changes.
    */
   async setPublished(
-    published: LivePolicies["published"],
+    published: PublishedPolicies,
     { isShown, isForeign }: { isShown: boolean; isForeign: (name: string) => boolean },
   ): Promise<string[]> {
     this.published = published;
     this.#isForeign = isForeign;
-    return (await this.#run(this.#setPublished(isShown ? published : new Map()))) ?? [];
-  }
-
-  /** Returns an application's policy, or undefined. Also sets `differs` if this node uses different options. */
-  codeOf(name: string): PublishedPolicy | undefined {
-    const [code, file] = [this.published.get(name), this.#builds.get(name)?.file];
-    if (code === undefined || (file && !file.published)) return undefined;
-    return file?.published?.options === code.options ? code : { ...code, differs: true };
-  }
-
-  /** Replaces a policy of an application's code. Like setPolicy(), it applies before it returns. */
-  setCode(name: string, options: PolicyOptions, code: NonNullable<FilePolicy["code"]>): void {
-    this.#rebuildCode(name, { ...atOnce(indexPolicy(name, options)), code });
-  }
-
-  /** Call it when the code has changed the override of a key. */
-  updateCode(name: string, key: string): void {
-    const build = this.#builds.get(name)!;
-    const override = build.file!.code!.get(key);
-    // If a run-time change conflicts with this override, rebuild the policy, which rejects that change.
-    if (override && !build.fits(override)) this.#rebuildCode(name, build.file);
-    else atOnce(build.update([key]));
-    // A build in progress may have passed this key already.
-    if (this.#running)
-      void this.#queue(async () => this.#builds.has(name) && this.updateCode(name, key));
-  }
-
-  /** @throws TidegateError as Limiter.deletePolicy(). */
-  deleteCode(name: string): void {
-    if (this.#running) atOnce(this.#running);
-    this.#options.entries.delete(name);
-    this.#options.telemetry.setPolicy(name, undefined);
-    this.byName.delete(name);
-    this.#builds.delete(name);
-    this.#codeChanged();
-  }
-
-  #rebuildCode(name: string, file: FilePolicy | undefined): void {
-    // Finish the running build first, or it would later restore the old policy.
-    if (this.#running) atOnce(this.#running);
-    this.#publish(
-      atOnce(new PolicyBuild(this.#context, { name, file, rules: this.#rules }).build()),
-    );
-    this.#codeChanged();
-  }
-
-  #codeChanged(): void {
-    this.fileHash = hashOf([...this.#builds.values()]);
-    // Publishes the problems.
-    void this.apply([]);
+    const problems = await this.#enqueue(this.#replacePublished(isShown ? published : new Map()));
+    return problems ?? [];
   }
 
   /**
@@ -192,104 +192,73 @@ export class LivePolicies {
    * the policies fit the present time.
    */
   expire(): Promise<void> {
-    const nowMs = this.#context.nowMs();
-    // The clock was set back, so overrides that had ended may be in force again.
+    const nowMs = this.#readClock();
     if (nowMs < this.#latestMs - STEP_BACK_MS) {
+      // The clock was set back, so overrides that had ended may be in force again.
       this.#latestMs = nowMs;
-      this.apply(Array.from(this.#builds.keys(), (policy) => ({ kind: "policy", policy })));
+      this.apply(Array.from(this.#table.builds.keys(), (policy) => ({ kind: "policy", policy })));
     }
-    if (this.#dueBuilds().length > 0) this.#run(this.#expire());
-    return this.#queue(async () => undefined);
+    if (this.#findDueBuilds().length > 0) this.#enqueue(this.#expireDueBuilds());
+    return this.#untilIdle();
   }
 
-  /** Resolves when no change is being applied. Later ones are ignored. */
+  /** Resolves when no update is running. Later ones are ignored. */
   stop(): Promise<void> {
     this.#isStopped = true;
-    return this.#queue(async () => undefined);
+    return this.#untilIdle();
   }
 
-  coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
-    return coordination ?? this.#options.defaultCoordination;
-  }
-
-  /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
-  inFile(policy: string, key: string | undefined): Change["after"] {
-    return definitionIn(this.#builds.get(policy)?.file, key);
-  }
-
-  /** Whether a change is in force for a target. */
-  hasChange(target: ChangeTarget): boolean {
-    return this.#options.log.inForce(target, this.#context.nowMs()) !== undefined;
-  }
-
-  /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
-  findChange(policy: string, key: string): Change | undefined {
-    const build = this.#builds.get(policy);
-    const written = build?.file?.overrides.get(canonicalKey(key));
-    if (build === undefined || build.policy?.overrides.get(key) === written) return undefined;
-    const { plan, other } = build.changesOf(key, this.#context.nowMs());
-    return other ?? plan;
-  }
-
-  /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
-  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
-    const rules = this.#rules;
-    if (kind === "policy") {
-      const build = this.#builds.get(name) ?? this.#newBuild(name);
-      const definition = policyUnder(value, build.file?.definition);
-      if (definition !== undefined) yield* build.checkDefinition(definition, rules);
-    } else if (value !== null && kind !== "grant")
-      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
-  }
-
-  /** Returns the keys that forward auth and Envoy build for a policy. */
-  keyFormsOf(policy: string): readonly KeyForm[] {
-    return this.#rules.keyForms.get(policy) ?? [];
-  }
-
-  /** Runs changes one after another, in slices. Then it publishes the revision and the problems. */
-  #run<Result>(steps: Steps<Result>): Promise<Result | undefined> {
-    const { timers, problems, log } = this.#options;
-    return this.#queue(async () => {
-      if (this.#isStopped) return undefined;
-      const { revision } = log;
-      this.#running = steps;
-      const result = await inSlices(steps, timers);
-      this.#running = undefined;
-      this.revision = revision;
-      const all = [...this.#builds.values()]
-        .filter(({ name, file }) => file || !this.#isForeign(name))
-        .flatMap((build) => [...build.problems.values()]);
-      const messages = all.slice(0, MAX_PROBLEMS).map(({ text }) => text);
-      problems.set("changes", messages);
-      return result;
-    });
-  }
-
-  *#apply(targets: readonly ChangeTarget[]): Steps {
+  *#applyTargets(targets: readonly ChangeTarget[]): Steps {
     for (const [name, policyTargets] of groupBy(targets, ({ policy }) => policy)) {
-      const build = this.#builds.get(name);
+      const build = this.#table.builds.get(name);
       if (build === undefined && this.#options.isApplication) continue;
-      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy"))
-        this.#publish(yield* this.#newBuild(name).build());
-      else {
+
+      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy")) {
+        yield* this.#rebuild(name, build?.file);
+      } else {
         yield* build.update(overriddenKeys(policyTargets));
-        this.#updateTelemetry(build);
+        this.#table.updateTelemetry(build);
       }
     }
   }
 
-  *#setPublished(all: LivePolicies["published"]): Steps<string[]> {
+  *#reload(policies: PolicyFile["policies"], rules: PolicyRules): Steps<string[]> {
+    const { configuration, defaultCoordination } = this.#options;
+    const current = this.#table.builds;
+    const { builds, changed } = yield* planReload(this.#context, {
+      policies,
+      rules,
+      current,
+      defaultPolicy: configuration.defaultPolicy,
+      defaultCoordination,
+    });
+
+    this.#rules = rules;
+    for (const build of builds) {
+      if (build.policy === undefined) continue;
+      if (build === current.get(build.name)) yield* build.setRules(rules);
+      else this.#table.install(build);
+      yield;
+    }
+    // Removals come last, and without a pause after them: the frontends use these policies until this returns.
+    for (const build of builds) {
+      if (build.policy === undefined) this.#table.install(build);
+    }
+    this.fileHash = hashOf(builds);
+    return changed;
+  }
+
+  *#replacePublished(published: PublishedPolicies): Steps<string[]> {
     const problems: string[] = [];
-    for (const name of new Set([...all.keys(), ...this.#builds.keys()])) {
-      const [code, old] = [all.get(name), this.#builds.get(name)?.file];
-      if ((old && !old.published) || old?.published?.options === code?.options) continue;
+    for (const name of new Set([...published.keys(), ...this.#table.builds.keys()])) {
+      const code = published.get(name);
+      const old = this.#fileOf(name);
+      if (isConfigured(old) || old?.published?.options === code?.options) continue;
+
       try {
         validateName("its name", name);
-        const published = code && { options: code.options, region: code.regions[0]! };
-        const file = published && { ...(yield* indexPolicy(name, published.options)), published };
-        const build = new PolicyBuild(this.#context, { name, file, rules: this.#rules });
-        this.#publish(yield* build.build(true));
+        const file = code === undefined ? undefined : yield* indexPublished(name, code);
+        yield* this.#rebuild(name, file, { isNewFile: true });
       } catch (error) {
         problems.push(`cannot show \`${name}\` of ${code?.applications[0]}: ${messageOf(error)}`);
       }
@@ -297,93 +266,98 @@ export class LivePolicies {
     return problems;
   }
 
-  #dueBuilds(): PolicyBuild[] {
-    const nowMs = this.#context.nowMs();
-    return [...this.#builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
-  }
-
-  *#expire(): Steps {
-    for (const build of this.#dueBuilds()) {
-      if (build.policy !== undefined) yield* build.expire();
-      else this.#publish(yield* this.#newBuild(build.name).build());
+  *#expireDueBuilds(): Steps {
+    for (const build of this.#findDueBuilds()) {
+      if (build.policy === undefined) yield* this.#rebuild(build.name, build.file);
+      else yield* build.expire();
     }
   }
 
-  *#setFile(policies: PolicyFile["policies"], rules: PolicyRules): Steps<string[]> {
-    // Do everything that can fail first, so that an invalid file changes nothing.
-    const { builds, changed } = yield* this.#buildAll(policies, rules);
-    this.#rules = rules;
-    for (const build of builds.filter(({ policy }) => policy !== undefined)) {
-      build.rules = rules;
-      // A policy that stays keeps its credit and cached denials. But its overrides must fit the new rules.
-      if (build === this.#builds.get(build.name))
-        yield* build.update(overriddenKeys(this.#options.log.latestIn(build.name)));
-      else this.#publish(build);
-      yield;
-    }
-    // Removals last, and without a pause after them: the frontends use these policies until this returns.
-    for (const build of builds) if (build.policy === undefined) this.#publish(build);
-    this.fileHash = hashOf(builds);
-    return changed;
+  #findDueBuilds(): PolicyBuild[] {
+    const nowMs = this.#readClock();
+    return [...this.#table.builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
   }
 
-  /** Returns a build of each policy for a new file, and the names of the policies that the file has changed. */
-  *#buildAll(
-    policies: PolicyFile["policies"],
-    rules: PolicyRules,
-  ): Steps<{ builds: PolicyBuild[]; changed: string[] }> {
-    const { configuration, log } = this.#options;
-    const { defaultPolicy } = configuration;
-    if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
-      const expected = `a set that still includes the defaultPolicy "${defaultPolicy}" (removing it needs a restart)`;
-      throw optionError("policies", expected, Object.keys(policies));
-    }
-    const builds: PolicyBuild[] = [];
-    const changed: string[] = [];
-    const names = new Set([...Object.keys(policies), ...this.#builds.keys(), ...log.policies()]);
-    for (const name of names) {
-      const old = this.#builds.get(name);
-      const kept = old?.file?.published && old.file;
-      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(name, policies[name]!) : kept;
-      const isChanged = kept ? file !== kept : file?.digest !== old?.file?.digest;
-      if (isChanged) changed.push(name);
-      // A frontend may need the policy that the file drops.
-      if (isChanged && file === undefined)
-        rules.validate({ name, options: undefined, coordination: this.coordinationOf() });
-      if (!isChanged && old !== undefined && (yield* old.canStayUnder(rules))) builds.push(old);
-      else
-        builds.push(yield* new PolicyBuild(this.#context, { name, file, rules }).build(isChanged));
-      yield;
-    }
-    return { builds, changed };
+  /** Runs an update after all earlier ones. Resolves to undefined if stop() came first. */
+  #enqueue<Result>(update: Steps<Result>): Promise<Result | undefined> {
+    return this.#queue(async () => {
+      if (this.#isStopped) return undefined;
+
+      const { revision } = this.#options.log;
+      this.#running = update;
+      const result = await inSlices(update, this.#options.timers);
+      this.#running = undefined;
+
+      this.revision = revision;
+      this.#showProblems();
+      return result;
+    });
   }
 
-  /** Returns an empty build with the present file and rules. */
-  #newBuild(name: string): PolicyBuild {
-    const file = this.#builds.get(name)?.file;
-    return new PolicyBuild(this.#context, { name, file, rules: this.#rules });
+  #untilIdle(): Promise<void> {
+    return this.#queue(async () => undefined);
   }
 
-  /** Puts the policy of a new build in force, or removes the old one if the build has none. */
-  #publish(build: PolicyBuild): void {
-    const { entries, telemetry } = this.#options;
-    const { name, policy, problems } = build;
-    if (policy !== undefined) {
-      policy.putInForce(entries);
-      this.byName.set(name, policy);
-      this.#updateTelemetry(build);
-    } else if (this.byName.delete(name)) {
-      entries.delete(name);
-      telemetry.setPolicy(name, undefined);
-    }
-    this.#inForce = undefined;
-    if (policy !== undefined || problems.size > 0) this.#builds.set(name, build);
-    else this.#builds.delete(name);
+  #showProblems(): void {
+    const messages = [...this.#table.builds.values()]
+      .filter(({ name, file }) => file !== undefined || !this.#isForeign(name))
+      .flatMap(({ problems }) => problems.messages());
+    this.#options.problems.set("changes", messages.slice(0, MAX_SHOWN_PROBLEMS));
   }
 
-  #updateTelemetry({ name, policy, file }: PolicyBuild): void {
-    const facts = collectPolicyFacts(policy!.definition, policy!.coordination);
-    const soft = facts.soft || policy!.hasSoftOverride;
-    this.#options.telemetry.setPolicy(name, { ...facts, soft, isPublished: !!file?.published });
+  // Synchronous edits by the code of an application
+
+  /** Replaces a policy. `code` has its overrides, including those from setOverride(). */
+  setCode(name: string, options: PolicyOptions, code: NonNullable<FilePolicy["code"]>): void {
+    this.#rebuildCode(name, { ...atOnce(indexPolicy(name, options)), code });
+  }
+
+  /** Call it when the code has changed the override of a key. */
+  updateCode(name: string, key: string): void {
+    const build = this.#table.builds.get(name);
+    if (build?.policy === undefined) return;
+
+    // If a run-time change conflicts with this override, rebuild the policy, which rejects that change.
+    const override = build.file?.code?.get(key);
+    if (override !== undefined && !fitsPolicy(build, override)) this.#rebuildCode(name, build.file);
+    else atOnce(build.update([key]));
+
+    // A build in progress may have passed this key already, so repeat the update after it.
+    if (this.#running) this.#queue(async () => this.updateCode(name, key));
+  }
+
+  /** @throws TidegateError as Limiter.deletePolicy(). */
+  deleteCode(name: string): void {
+    this.#editCode(() => this.#table.delete(name));
+  }
+
+  #rebuildCode(name: string, file: FilePolicy | undefined): void {
+    this.#editCode(() => atOnce(this.#rebuild(name, file)));
+  }
+
+  #editCode(edit: () => void): void {
+    // Finish the running update first, or it would later restore the old policy.
+    if (this.#running) atOnce(this.#running);
+    edit();
+    this.fileHash = hashOf([...this.#table.builds.values()]);
+    // An empty update shows the new problems.
+    this.apply([]);
+  }
+
+  // Helpers of all three groups
+
+  *#rebuild(name: string, file: FilePolicy | undefined, options?: { isNewFile: boolean }): Steps {
+    const build = yield* buildPolicy(this.#context, { name, file, rules: this.#rules }, options);
+    this.#table.install(build);
+  }
+
+  #fileOf(name: string): FilePolicy | undefined {
+    return this.#table.builds.get(name)?.file;
+  }
+
+  #readClock(): number {
+    const nowMs = this.#options.sharedClock.nowMs();
+    this.#latestMs = Math.max(this.#latestMs, nowMs);
+    return nowMs;
   }
 }

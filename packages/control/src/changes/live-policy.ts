@@ -1,4 +1,5 @@
-// One version of a policy, from the file or from a change. It gets its overrides before it is put in force.
+// One compiled version of a policy, from the file or from a change. It gets its overrides before it is put in force,
+// so that no request sees it half built.
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
@@ -10,7 +11,7 @@ import {
   optionError,
 } from "tidegate/internal/options";
 import type { Steps } from "../base/timers.ts";
-import type { Change } from "./change-log.ts";
+import type { Change } from "./change.ts";
 import type { PolicyDefinition } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
@@ -31,30 +32,36 @@ export class LivePolicy {
   #entries: PolicyEntries | undefined;
 
   constructor(
-    parts: Pick<LivePolicy, "name" | "definition" | "change" | "coordination" | "compiled">,
+    fields: Pick<LivePolicy, "name" | "definition" | "change" | "coordination" | "compiled">,
   ) {
-    this.name = parts.name;
-    this.definition = parts.definition;
-    this.change = parts.change;
-    this.coordination = parts.coordination;
-    this.compiled = parts.compiled;
-    this.overrides = parts.compiled.overrides;
+    this.name = fields.name;
+    this.definition = fields.definition;
+    this.change = fields.change;
+    this.coordination = fields.coordination;
+    this.compiled = fields.compiled;
+    this.overrides = fields.compiled.overrides;
   }
 
-  *addOverridesOf(file: FilePolicy | undefined): Steps<this> {
-    // A change must fit the overrides of an application's code. PolicyBuild sets them.
-    for (const { options } of (this.change && file?.code?.entries()) || []) {
-      this.compiled.overrides.check(options.key, [this.follow(options, file)]);
-      yield;
+  *addOverridesOf(file: FilePolicy | undefined): Steps {
+    if (file === undefined) return;
+
+    // A change must fit the overrides of an application's code. They are only checked here; ActivePolicy sets them.
+    if (this.change !== undefined && file.code !== undefined) {
+      for (const { options } of file.code.entries()) {
+        this.compiled.overrides.check(options.key, [this.follow(options, file)]);
+        yield;
+      }
     }
-    for (const override of file?.overrides.values() ?? []) {
+    for (const override of file.overrides.values()) {
       this.setOverride(override.key, [this.follow(override, file)]);
       yield;
     }
-    return this;
   }
 
-  /** Adapts an override of the file or of a change to the ids of this version. */
+  /**
+   * Adapts an override to this version. It refers to limits by the ids that they had in its origin, the file or a
+   * change, and an id changes with the period or the name of its limit.
+   */
   follow(override: OverrideOptions, origin: Pick<Change, "ids"> | undefined): OverrideOptions {
     return origin?.ids ? followLimits(override, origin.ids, this.overrides.ids) : override;
   }
@@ -78,13 +85,15 @@ export class LivePolicy {
   /** Names the limits and units of an override that neither the policy nor a plan has: 'unit "token"'. */
   lacks({ limits, only, plan }: Omit<OverrideOptions, "key">): string[] {
     if (limits === undefined) return [];
+
     const { limits: standard, plans } = this.compiled;
     const lists = [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
-    const known = lists.flatMap((list) => list.limits);
-    const below = plans.get(plan ?? "")?.assigned.limits ?? known;
+    const allLimits = lists.flatMap((list) => list.limits);
+    const replaceable = plans.get(plan ?? "")?.assigned.limits ?? allLimits;
+
     return compileLimits(limits).flatMap(({ id, unit }) => {
-      if (unit && !known.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
-      const isFound = only || below.some((limit) => limit.id === id && limit.unit === unit);
+      if (unit && !allLimits.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
+      const isFound = only || replaceable.some((limit) => limit.id === id && limit.unit === unit);
       return isFound ? [] : `limit "${id}"`;
     });
   }
@@ -95,8 +104,10 @@ export class LivePolicy {
     for (const override of overrides) Object.freeze(override);
     if (this.#entries === undefined) this.compiled.overrides.set(key, overrides);
     else this.#entries.setPinned(this.name, key, overrides);
-    for (const { limits } of overrides)
+
+    for (const { limits } of overrides) {
       if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
+    }
   }
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
@@ -112,37 +123,55 @@ export class LivePolicy {
   }
 }
 
-/** Returns a function that compiles policies for a node. */
-export function compilerFor(node: {
+/** The facts about a node that decide which policies it can run. */
+export interface CompilerOptions {
   readonly configuration: {
     readonly peers?: object | undefined;
     readonly region?: string | undefined;
   };
+  /** Whether its store is shared with other nodes. */
   readonly isShared: boolean;
   readonly defaultCoordination: CoordinationName;
+  /** The compiler of the library copy that created the limiter, which may differ from ours. */
   readonly compilePolicy?: typeof compilePolicy;
-}) {
-  return (
-    { name, file }: { name: string; file: FilePolicy | undefined },
-    definition: PolicyDefinition,
-    change?: Change,
-  ): LivePolicy => {
+}
+
+/** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
+export type CompilePolicy = (
+  source: { readonly name: string; readonly file: FilePolicy | undefined },
+  definition: PolicyDefinition,
+  change?: Change,
+) => LivePolicy;
+
+export function compilerFor(node: CompilerOptions): CompilePolicy {
+  return ({ name, file }, definition, change) => {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
-    const parts = { name, definition, change, coordination };
+    const fields = { name, definition, change, coordination };
     const options = { coordination, region, hasClients: true };
+
     // The service does not gossip with applications. So it validates the policy as "gossip", but runs it as "local".
     if (file?.published && coordination === "gossip") {
       const compiled = compilePolicy(name, definition, options);
-      return new LivePolicy({ ...parts, compiled: { ...compiled, coordination: "local" } });
+      return new LivePolicy({ ...fields, compiled: { ...compiled, coordination: "local" } });
     }
-    const isPossible = coordination === "gossip" ? node.configuration.peers : node.isShared;
-    if (coordination !== "local" && !isPossible) {
-      const field = ["policies", name, "coordination"];
-      const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
-      throw optionError(field, "one that the service was started with", coordination, remedy);
-    }
+
+    requireCoordination(node, name, coordination);
     const compile = node.compilePolicy ?? compilePolicy;
-    return new LivePolicy({ ...parts, compiled: compile(name, definition, options) });
+    return new LivePolicy({ ...fields, compiled: compile(name, definition, options) });
   };
+}
+
+function requireCoordination(
+  node: CompilerOptions,
+  name: string,
+  coordination: CoordinationName,
+): void {
+  if (coordination === "local") return;
+  const needsPeers = coordination === "gossip";
+  if (needsPeers ? node.configuration.peers : node.isShared) return;
+
+  const field = ["policies", name, "coordination"];
+  const remedy = `restart it with ${needsPeers ? "peers" : "a Redis as its store"}`;
+  throw optionError(field, "one that the service was started with", coordination, remedy);
 }

@@ -1,5 +1,8 @@
 // A change of a policy is stored as its difference from the file or the code. So a later deployment can still change
 // every setting that the operator has not edited.
+//
+// Limits are matched by their unit and their id, which follows from their name or their period. In all edits, `plan`
+// is undefined for the standard limits of the policy.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit } from "tidegate";
@@ -18,10 +21,11 @@ interface LimitEdit {
   readonly plan?: string | undefined;
   readonly from?: Limit | undefined;
   readonly to?: Limit | undefined;
-  /** Without it, the plan must exist. */
+  /** Whether the plan is new. Otherwise the edit has no effect once the file drops the plan. */
   readonly addsPlan?: true | undefined;
 }
 
+/** Sets an option other than `limits` and `plans`. Without `to`, it restores the default. */
 interface OptionEdit {
   readonly option: string;
   readonly from?: unknown;
@@ -34,60 +38,69 @@ interface OrderEdit {
   readonly order: readonly Limit[];
 }
 
+type Edit = LimitEdit | OptionEdit | OrderEdit;
+
 export interface PolicyEdits {
-  readonly edits: readonly (LimitEdit | OptionEdit | OrderEdit)[];
+  readonly edits: readonly Edit[];
   /** The ids of the definition that was edited. */
   readonly ids?: PolicyIds | undefined;
 }
 
-/** Drops undefined properties, so that options from code compare equal to options that were stored as JSON. */
-const asStored = <Value>(value: Value): Value => value && JSON.parse(JSON.stringify(value));
-const areEqual = (a: unknown, b: unknown) => isDeepStrictEqual(asStored(a), asStored(b));
-
-function split({ limits, plans = {}, ...options }: PolicyDefinition) {
-  const all = [[undefined, limits] as const, ...Object.entries(plans)];
-  // The admin API receives a burst as its two buckets.
-  const lists = new Map(all.map(([plan, list]) => [plan, list.flatMap(validateLimit)]));
-  return { lists, options: options as Record<string, unknown> };
+/** A definition in the form that edits work on. */
+interface SplitPolicy {
+  readonly limitsByPlan: Map<string | undefined, readonly Limit[]>;
+  readonly options: Record<string, unknown>;
 }
 
-/** Returns the index of the limit with the same id and unit, or -1. */
-function indexOfLimit(list: readonly Limit[], limit: Limit, id = readLimitId(limit)): number {
-  return list.findIndex((other) => readLimitId(other) === id && other.unit === limit.unit);
-}
-
-/** Returns the ids of the limits that a policy and its plans no longer have, not even under another id. */
-export function removedIds(before: PolicyDefinition, after: PolicyDefinition): string[] {
-  const [old, next] = [readPolicyIds(before), readPolicyIds(after)];
-  const listIds = (ids: PolicyIds) => Object.values(ids).flatMap((list) => list.map(([id]) => id));
-  return listIds(old).filter((id) => !listIds(next).includes(followId(id, old, next)[0]!));
-}
+/** "hides": the edit has replaced a value that the file has changed since. "missing": its limit no longer exists. */
+type Outcome = "applied" | "hides" | "missing";
 
 export function editsBetween(before: PolicyDefinition, after: PolicyDefinition): PolicyEdits {
-  const [old, next] = [split(before), split(after)];
-  const edits: (LimitEdit | OptionEdit | OrderEdit)[] = [];
-  const without = (list: readonly Limit[] = [], others: readonly Limit[] = []) =>
-    list.filter((limit) => !others.some((other) => areEqual(limit, other)));
-  for (const plan of new Set([...old.lists.keys(), ...next.lists.keys()])) {
-    const added = without(next.lists.get(plan), old.lists.get(plan));
-    const pairs = without(old.lists.get(plan), next.lists.get(plan)).map((from) => {
-      const index = indexOfLimit(added, from);
-      return { from, to: index < 0 ? undefined : added.splice(index, 1)[0] };
-    });
-    const removed = pairs.filter(({ to }) => to === undefined);
-    // Treat one removal plus one addition as a single limit whose period or name has changed.
-    if (removed.length === 1 && added.length === 1) removed[0]!.to = added.pop();
-    for (const { from, to } of pairs) edits.push({ plan, from, to });
-    for (const to of added) edits.push({ plan, to, addsPlan: !old.lists.has(plan) || undefined });
+  const old = split(before);
+  const next = split(after);
+  const edits: Edit[] = [];
+
+  for (const plan of new Set([...old.limitsByPlan.keys(), ...next.limitsByPlan.keys()])) {
+    edits.push(...diffLimits(plan, old.limitsByPlan.get(plan), next.limitsByPlan.get(plan)));
   }
   for (const option of Object.keys({ ...old.options, ...next.options })) {
-    const [from, to] = [old.options[option], next.options[option]];
+    const from = old.options[option];
+    const to = next.options[option];
     if (!areEqual(from, to)) edits.push({ option, from, to });
   }
-  const edited = split(applyEdits(before, { edits }).definition).lists;
-  for (const [plan, order] of next.lists)
-    if (!areEqual(edited.get(plan), order)) edits.push({ plan, order });
+
+  // The edits so far yield the right limits, but perhaps in another order.
+  const edited = split(applyEdits(before, { edits }).definition);
+  for (const [plan, order] of next.limitsByPlan) {
+    if (!areEqual(edited.limitsByPlan.get(plan), order)) edits.push({ plan, order });
+  }
   return asStored({ edits, ids: readPolicyIds(before) });
+}
+
+/** @param before undefined if the plan is new. */
+function diffLimits(
+  plan: string | undefined,
+  before: readonly Limit[] | undefined,
+  after: readonly Limit[] = [],
+): LimitEdit[] {
+  const added = without(after, before ?? []);
+  const pairs: { from: Limit; to: Limit | undefined }[] = [];
+  for (const from of without(before ?? [], after)) {
+    const index = indexOfLimit(added, from);
+    pairs.push({ from, to: added[index] });
+    if (index >= 0) added.splice(index, 1);
+  }
+
+  // Treat one removal plus one addition as a single limit whose period or name has changed.
+  const [removal, ...otherRemovals] = pairs.filter(({ to }) => to === undefined);
+  if (removal !== undefined && otherRemovals.length === 0 && added.length === 1)
+    removal.to = added.pop();
+
+  const addsPlan = before === undefined ? true : undefined;
+  return [
+    ...pairs.map(({ from, to }) => ({ plan, from, to })),
+    ...added.map((to): LimitEdit => ({ plan, to, addsPlan })),
+  ];
 }
 
 /**
@@ -95,57 +108,144 @@ export function editsBetween(before: PolicyDefinition, after: PolicyDefinition):
  * replaces a value that has changed since the edit was made.
  */
 export function applyEdits(written: PolicyDefinition, { edits, ids = {} }: PolicyEdits) {
-  const { lists, options } = split(written);
-  const unedited = new Map(lists);
-  const present = readPolicyIds(written);
-  const missing: LimitEdit[] = [];
+  const draft = new Draft(written, ids);
+  const missing: Edit[] = [];
   let hides = false;
   for (const edit of edits) {
-    if ("option" in edit) {
-      const { option, from, to } = edit;
-      hides ||= !areEqual(options[option], from) && !areEqual(options[option], to);
-      if (to === undefined) delete options[option];
-      else options[option] = to;
-      continue;
-    }
-    if ("order" in edit) {
-      const sorted = lists
-        .get(edit.plan)
-        ?.toSorted((a, b) => indexOfLimit(edit.order, a) - indexOfLimit(edit.order, b));
-      lists.set(edit.plan, sorted ?? []);
-      continue;
-    }
-    const { plan, from, to, addsPlan } = edit;
-    const [list = [], candidates = []] = [lists.get(plan), unedited.get(plan)];
-    // The file already contains the result of this edit.
-    if (candidates.some((limit) => areEqual(limit, to))) continue;
-    // If the file now has a limit with the same id as an added one, the added one replaces it.
-    const [id] = from ? followId(readLimitId(from), ids, present, plan ?? "") : [];
-    const found = list.indexOf(candidates[indexOfLimit(candidates, from ?? to!, id)]!);
-    const index = from || found >= 0 ? found : list.length;
-    if (index >= 0 && (addsPlan || unedited.has(plan))) {
-      hides ||= !areEqual(list[index], from);
-      // The limit keeps a name that it has got since, because thresholds refer to it.
-      const name = from && from.name === to?.name ? list[index]!.name : to?.name;
-      lists.set(plan, list.toSpliced(index, 1, ...(to ? [asStored({ ...to, name })] : [])));
-    } else missing.push(edit);
+    const outcome = draft.apply(edit);
+    if (outcome === "missing") missing.push(edit);
+    if (outcome === "hides") hides = true;
   }
-  const plans = [...lists].filter(([plan, list]) => plan !== undefined && list.length > 0);
-  const definition: PolicyDefinition = {
-    limits: lists.get(undefined)!,
-    ...(plans.length > 0 && { plans: Object.fromEntries(plans) }),
-    ...options,
-  };
-  return { definition, missing, hides };
+  return { definition: draft.toDefinition(), missing, hides };
+}
+
+/** A definition while it is being edited. */
+class Draft {
+  readonly #limitsByPlan: SplitPolicy["limitsByPlan"];
+  readonly #options: SplitPolicy["options"];
+  /** Edits refer to these, so that one edit never matches the result of another. */
+  readonly #writtenLimits: SplitPolicy["limitsByPlan"];
+  readonly #writtenIds: PolicyIds;
+  readonly #idsAtEdit: PolicyIds;
+
+  constructor(written: PolicyDefinition, idsAtEdit: PolicyIds) {
+    const { limitsByPlan, options } = split(written);
+    this.#limitsByPlan = limitsByPlan;
+    this.#options = options;
+    this.#writtenLimits = new Map(limitsByPlan);
+    this.#writtenIds = readPolicyIds(written);
+    this.#idsAtEdit = idsAtEdit;
+  }
+
+  apply(edit: Edit): Outcome {
+    if ("option" in edit) return this.#setOption(edit);
+    if ("order" in edit) return this.#sortLimits(edit);
+    return this.#editLimit(edit);
+  }
+
+  toDefinition(): PolicyDefinition {
+    const limits = this.#limitsByPlan.get(undefined) ?? [];
+    const plans = [...this.#limitsByPlan].filter(
+      ([plan, list]) => plan !== undefined && list.length > 0,
+    );
+    if (plans.length === 0) return { limits, ...this.#options };
+    return { limits, plans: Object.fromEntries(plans), ...this.#options };
+  }
+
+  #setOption({ option, from, to }: OptionEdit): Outcome {
+    const current = this.#options[option];
+    if (to === undefined) delete this.#options[option];
+    else this.#options[option] = to;
+    return areEqual(current, from) || areEqual(current, to) ? "applied" : "hides";
+  }
+
+  #sortLimits({ plan, order }: OrderEdit): Outcome {
+    const limits = this.#limitsByPlan.get(plan) ?? [];
+    const sorted = limits.toSorted((a, b) => indexOfLimit(order, a) - indexOfLimit(order, b));
+    this.#limitsByPlan.set(plan, sorted);
+    return "applied";
+  }
+
+  #editLimit(edit: LimitEdit): Outcome {
+    const { plan, from, to, addsPlan } = edit;
+    const written = this.#writtenLimits.get(plan);
+    const isInFileAlready = written?.some((limit) => areEqual(limit, to));
+    if (isInFileAlready) return "applied";
+    if (written === undefined && !addsPlan) return "missing";
+
+    const limits = this.#limitsByPlan.get(plan) ?? [];
+    const target = this.#findTarget(edit, written ?? []);
+    const current = limits.find((limit) => limit === target);
+    if (from !== undefined && current === undefined) return "missing";
+
+    // If the edit does not rename the limit, a name from a later file stays, because thresholds refer to it.
+    const keepsName = from !== undefined && from.name === to?.name;
+    const name = keepsName ? current?.name : to?.name;
+    const replacement = to === undefined ? [] : [asStored({ ...to, name })];
+    const index = current === undefined ? limits.length : limits.indexOf(current);
+    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacement));
+    return areEqual(current, from) ? "applied" : "hides";
+  }
+
+  /** Returns the written limit that an edit replaces. An added limit replaces one with the same id. */
+  #findTarget({ plan = "", from, to }: LimitEdit, written: readonly Limit[]): Limit | undefined {
+    if (from === undefined)
+      return to === undefined ? undefined : written[indexOfLimit(written, to)];
+    const [id] = followId(readLimitId(from), this.#idsAtEdit, this.#writtenIds, plan);
+    return written[indexOfLimit(written, from, id)];
+  }
+}
+
+/** Returns the ids of the limits that a policy and its plans no longer have, not even under another id. */
+export function removedIds(before: PolicyDefinition, after: PolicyDefinition): string[] {
+  const oldIds = readPolicyIds(before);
+  const newIds = readPolicyIds(after);
+  const remaining = listIds(newIds);
+  return listIds(oldIds).filter((id) => {
+    const [successor] = followId(id, oldIds, newIds);
+    return successor === undefined || !remaining.includes(successor);
+  });
+}
+
+function listIds(ids: PolicyIds): string[] {
+  return Object.values(ids).flatMap((list) => list.map(([id]) => id));
 }
 
 export function summarizeEdits({ edits }: PolicyEdits): string {
-  const sentences = edits.map((edit) => {
-    if ("option" in edit) return `${edit.option}: ${JSON.stringify(edit.to) ?? "the default"}`;
-    if ("order" in edit) return "another order of limits";
-    const [from, to] = [edit.from, edit.to].map((limit) => limit && describeLimit(limit));
-    const words = from && to ? `${to} instead of ${from}` : to ? `adds ${to}` : `removes ${from}`;
-    return edit.plan === undefined ? words : `plan ${edit.plan}: ${words}`;
-  });
-  return sentences.join("; ") || "no difference";
+  return edits.map(summarizeEdit).join("; ") || "no difference";
+}
+
+function summarizeEdit(edit: Edit): string {
+  if ("option" in edit) return `${edit.option}: ${JSON.stringify(edit.to) ?? "the default"}`;
+  if ("order" in edit) return "another order of limits";
+
+  const prefix = edit.plan === undefined ? "" : `plan ${edit.plan}: `;
+  const [from, to] = [edit.from, edit.to].map((limit) => limit && describeLimit(limit));
+  if (to === undefined) return `${prefix}removes ${from}`;
+  return from === undefined ? `${prefix}adds ${to}` : `${prefix}${to} instead of ${from}`;
+}
+
+function split({ limits, plans = {}, ...options }: PolicyDefinition): SplitPolicy {
+  const lists = [[undefined, limits] as const, ...Object.entries(plans)];
+  // validateLimit() turns a limit with a burst into its two buckets, which is how the admin API receives it.
+  const limitsByPlan = new Map(lists.map(([plan, list]) => [plan, list.flatMap(validateLimit)]));
+  return { limitsByPlan, options };
+}
+
+/** Returns the index of the limit with the same id and unit, or -1. */
+function indexOfLimit(list: readonly Limit[], limit: Limit, id = readLimitId(limit)): number {
+  return list.findIndex((other) => readLimitId(other) === id && other.unit === limit.unit);
+}
+
+function without(list: readonly Limit[], others: readonly Limit[]): Limit[] {
+  return list.filter((limit) => !others.some((other) => areEqual(limit, other)));
+}
+
+/** Drops undefined properties, so that options from code compare equal to options that were stored as JSON. */
+function asStored<Value>(value: Value): Value {
+  return value ? JSON.parse(JSON.stringify(value)) : value;
+}
+
+function areEqual(a: unknown, b: unknown): boolean {
+  return isDeepStrictEqual(asStored(a), asStored(b));
 }

@@ -26,7 +26,7 @@ export const TOPICS = [
 ] as const;
 type Topic = (typeof TOPICS)[number];
 
-/** A problem of requests has ended if it has not recurred for this long. */
+/** A problem from recur() has ended if it has not recurred for this long. */
 const RECUR_MS = 30_000;
 
 export class Problems {
@@ -43,15 +43,12 @@ export class Problems {
     this.#timers = timers;
   }
 
-  /** Reports a problem of a request. Each kind keeps its first message while it recurs, so that it is logged once. */
+  /** Reports a problem that ends by itself. Each kind keeps its first message while it recurs, to be logged once. */
   recur(topic: Topic, kind: string, text: string): void {
-    const known = this.#recurring.get(`${topic} ${kind}`);
-    this.#recurring.set(`${topic} ${kind}`, {
-      topic,
-      text: known?.text ?? text,
-      atMs: this.#timers.now(),
-    });
-    if (known === undefined) this.set(topic, [...this.of(topic), text]);
+    const name = `${topic} ${kind}`;
+    const earlier = this.#recurring.get(name);
+    this.#recurring.set(name, { topic, text: earlier?.text ?? text, atMs: this.#timers.now() });
+    if (earlier === undefined) this.set(topic, [...this.of(topic), text]);
   }
 
   /** Ends the problems that no longer recur. Call it every second, or more often. */
@@ -59,10 +56,8 @@ export class Problems {
     for (const [name, { topic, text, atMs }] of this.#recurring) {
       if (this.#timers.now() - atMs <= RECUR_MS) continue;
       this.#recurring.delete(name);
-      this.set(
-        topic,
-        this.of(topic).filter((other) => other !== text),
-      );
+      const remaining = this.of(topic).filter((other) => other !== text);
+      this.set(topic, remaining);
     }
   }
 
@@ -70,11 +65,16 @@ export class Problems {
   set(topic: Topic, problems: readonly string[]): void {
     const before = this.of(topic);
     this.#byTopic.set(topic, problems);
-    for (const problem of before) if (!problems.includes(problem)) this.#starts.delete(problem);
-    for (const problem of problems.filter((problem) => !before.includes(problem))) {
+
+    const ended = before.filter((problem) => !problems.includes(problem));
+    for (const problem of ended) this.#starts.delete(problem);
+
+    const begun = problems.filter((problem) => !before.includes(problem));
+    for (const problem of begun) {
       this.#starts.set(problem, this.#timers.timestamp());
       this.#logger.warn({ topic }, problem);
     }
+
     if (before.length > 0 && problems.length === 0) {
       this.#logger.info({ topic, problem: before[0] }, "the problem is resolved");
     }

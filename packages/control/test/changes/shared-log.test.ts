@@ -13,7 +13,8 @@ import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts"
 import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";
 import { Database } from "../../../server/src/node/database/database.ts";
 import { createLogLines, createManualTimers } from "../../../server/test/service-support.ts";
-import { type Change, type ChangeLog, inOrder } from "../../src/changes/change-log.ts";
+import { type Change, inOrder } from "../../src/changes/change.ts";
+import type { ChangeLog } from "../../src/changes/change-log.ts";
 import { Problems } from "../../src/changes/problems.ts";
 import { SharedLog } from "../../src/changes/shared-log.ts";
 import { singleNode } from "../../src/cluster/cluster.ts";

@@ -7,11 +7,12 @@ import { createQueue } from "../../base/queue.ts";
 import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
 import type { LogHead, LogPage, LogWrite } from "../../cluster/cluster.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
-import { type Change, type ChangeLog, parseChange } from "../change-log.ts";
+import { type Change, parseChange } from "../change.ts";
+import type { ChangeLog } from "../change-log.ts";
 import type { Problems } from "../problems.ts";
 
 export interface LocalLogOptions {
-  /** Undefined if this node keeps no file. */
+  /** Saves the log, and changes that are about to be added to it. Undefined if this node keeps no file. */
   readonly file: { save(log: ChangeLog, coming?: readonly Change[]): Promise<void> } | undefined;
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
@@ -31,9 +32,9 @@ export class LocalLog {
   }
 
   /** See LogReplica.read(). */
-  read(known: number, after: number): Promise<LogPage> {
+  read(knownDigest: number, after: number): Promise<LogPage> {
     return this.#queue(async () => ({
-      ...this.#log.read(known, after),
+      ...this.#log.read(knownDigest, after),
       ...this.#options.sharedClock.own(),
     }));
   }
@@ -44,6 +45,7 @@ export class LocalLog {
       const log = this.#log;
       const { file, timers } = this.#options;
       if (head !== undefined && head.digest !== log.digest) return false;
+
       const received = await inSlices(
         mapSteps(added, ([, text]) => parseChange(text)),
         timers,
@@ -51,8 +53,9 @@ export class LocalLog {
       const changes = received.filter((change) => log.lacks(change));
       if (changes.length > 0) await file?.save(log, changes);
       await this.#add(changes);
-      const ids = new Set(removed.map(([, text]) => parseChange(text).id));
-      if (ids.size > 0) await this.#drop(({ id }) => ids.has(id));
+
+      const removedIds = new Set(removed.map(([, text]) => parseChange(text).id));
+      if (removedIds.size > 0) await this.#drop(({ id }) => removedIds.has(id));
       if (head !== undefined) await this.#adopt(head);
       return true;
     });
@@ -65,9 +68,7 @@ export class LocalLog {
 
   /**
    * Adopts the secret and the compaction time of another copy.
-   *
    * @param head the head of that copy. This copy must have all its changes already.
-   *
    * @param isDeleted selects the changes that the other copy has dropped in its compaction.
    */
   adopt(head: LogHead, isDeleted?: (change: Change) => boolean): Promise<void> {
@@ -111,10 +112,11 @@ export class LocalLog {
     // A secret starts with its time, and the oldest one wins.
     if (secret !== "" && secret < log.secret) log.secret = secret;
     if (lastAt > log.lastAt && toMs(lastAt) > 0) log.lastAt = lastAt;
+
     if (compactedAt <= log.compactedAt) return;
     log.compactedAt = compactedAt;
-    const ms = toMs(compactedAt);
-    await this.#drop((change) => log.overAt(change) <= ms);
+    const cutoffMs = toMs(compactedAt);
+    await this.#drop((change) => log.overAt(change) <= cutoffMs);
   }
 }
 

@@ -8,7 +8,7 @@ import { describe, type TestContext, test } from "vitest";
 import { SavedChanges } from "../../../../server/src/node/changes/saved-changes.ts";
 import { Database } from "../../../../server/src/node/database/database.ts";
 import { createLogLines, createManualTimers } from "../../../../server/test/service-support.ts";
-import type { Change } from "../../../src/changes/change-log.ts";
+import type { Change } from "../../../src/changes/change.ts";
 import { Problems } from "../../../src/changes/problems.ts";
 import { SharedLog } from "../../../src/changes/shared-log.ts";
 import { SharedClock } from "../../../src/cluster/shared-clock.ts";

@@ -1,0 +1,140 @@
+// Keeps the overrides of one version of a policy up to date, as changes arrive and expire. If the definition of the
+// policy changes, policy-build.ts creates a new ActivePolicy instead.
+
+import type { Steps } from "../base/timers.ts";
+import { endOf } from "./change.ts";
+import type { ChangeLog } from "./change-log.ts";
+import type { ChangeProblems } from "./change-problems.ts";
+import { untilOf } from "./definitions.ts";
+import type { FilePolicy } from "./file-policies.ts";
+import { findKeyChanges, type OverrideScope, resolveOverrides } from "./key-overrides.ts";
+import { overriddenKeys } from "./layers.ts";
+import type { LivePolicy } from "./live-policy.ts";
+import type { PolicyRules } from "./policy-rules.ts";
+
+export class ActivePolicy implements OverrideScope {
+  readonly name: string;
+  readonly policy: LivePolicy;
+  readonly file: FilePolicy | undefined;
+  readonly log: ChangeLog;
+  readonly problems: ChangeProblems;
+  #rules: PolicyRules;
+  #nextEndMs: number;
+  readonly #nowMs: () => number;
+
+  /** @param scope its policy already has the overrides of the file. */
+  static *create(scope: OverrideScope, nowMs: () => number): Steps<ActivePolicy> {
+    const active = new ActivePolicy(scope, nowMs);
+    yield* active.#updateChangedKeys();
+    yield* active.update(keysInCode(scope.file));
+
+    const isFromApplication = scope.file?.code !== undefined || scope.file?.published !== undefined;
+    if (isFromApplication)
+      scope.policy.compiled.overrides.yields = active.#yieldsToBlock.bind(active);
+    return active;
+  }
+
+  private constructor({ policy, file, log, rules, problems }: OverrideScope, nowMs: () => number) {
+    this.name = policy.name;
+    this.policy = policy;
+    this.file = file;
+    this.log = log;
+    this.problems = problems;
+    this.#rules = rules;
+    this.#nowMs = nowMs;
+    // Overrides of the file may have ended already. The first call of expire() finds them.
+    this.#nextEndMs = file?.overrides.size ? 0 : Number.POSITIVE_INFINITY;
+  }
+
+  get rules(): PolicyRules {
+    return this.#rules;
+  }
+
+  /** The earliest time at which an override or a problem may end. Call expire() then. */
+  get nextEndMs(): number {
+    return this.#nextEndMs;
+  }
+
+  /** Gives each key the override of its last changes, or else that of the file. */
+  *update(keys: Iterable<string>): Steps {
+    const nowMs = this.#nowMs();
+    for (const key of keys) {
+      this.problems.clear(key);
+      const overrides = resolveOverrides(this, key, nowMs);
+      this.policy.setOverride(key, overrides);
+
+      for (const override of overrides) this.#expectEnd(untilOf(override));
+      // A rejected change ends too, and so does its problem.
+      const { plan, other } = findKeyChanges(this, key, nowMs);
+      if (plan !== undefined) this.#expectEnd(endOf(plan));
+      if (other !== undefined) this.#expectEnd(endOf(other));
+      yield;
+    }
+  }
+
+  /** Updates the keys whose override has ended, and those with a problem. */
+  *expire(): Steps {
+    const nowMs = this.#nowMs();
+    const keys = this.problems.keys();
+    this.#nextEndMs = Number.POSITIVE_INFINITY;
+    for (const { options, untilUs } of this.policy.overrides.entries()) {
+      if (untilUs <= 1_000 * nowMs) keys.push(options.key);
+      else this.#expectEnd(untilUs / 1_000);
+      yield;
+    }
+    yield* this.update(keys);
+  }
+
+  /** Whether the policy needs no new build under new rules. With a problem it does: a rejected change may fit now. */
+  *canStayUnder(rules: PolicyRules): Steps<boolean> {
+    if (!this.problems.isEmpty) return false;
+    try {
+      yield* this.policy.checkFrontends(rules, this.file);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Checks the changes of all keys again, under new rules. */
+  *setRules(rules: PolicyRules): Steps {
+    this.#rules = rules;
+    yield* this.#updateChangedKeys();
+  }
+
+  #updateChangedKeys(): Steps {
+    return this.update(overriddenKeys(this.log.latestIn(this.name)));
+  }
+
+  #expectEnd(ms: number): void {
+    this.#nextEndMs = Math.min(this.#nextEndMs, ms);
+  }
+
+  /**
+   * Whether an override from the code must give way to an operator's block of a wider pattern. Normally the most
+   * specific override wins, which would lift that block.
+   */
+  #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
+    const nowMs = nowUs / 1_000;
+    const isBlockedByOperator = this.policy.compiled.overrides.someMatch(
+      key,
+      (match) =>
+        match.blocked === true &&
+        match.key !== pattern &&
+        findKeyChanges(this, match.key, nowMs).other !== undefined,
+    );
+    if (!isBlockedByOperator) return false;
+
+    // If the operator has changed the specific override too, that is a deliberate exception.
+    const { plan, other } = findKeyChanges(this, pattern, nowMs);
+    return plan === undefined && other === undefined;
+  }
+}
+
+/** Returns the keys for which an application's code has an override, or had one in its options. */
+function* keysInCode(file: FilePolicy | undefined): Generator<string> {
+  if (file?.code === undefined) return;
+  // setOverride() may have removed these.
+  for (const { key } of file.overrides.values()) yield key;
+  for (const { options } of file.code.entries()) yield options.key;
+}

@@ -1,0 +1,122 @@
+// A change is an operator's edit at run time: of a policy, or of one key's plan, override, grant or counts. This file
+// has its stored form. "The file" is the configuration file of a service, or the code of an application.
+
+import { hash } from "node:crypto";
+import type { LimitStatus } from "tidegate";
+import type { PolicyIds } from "tidegate/internal/options";
+import type { Grant } from "tidegate/internal/service";
+import { toMs } from "../base/dates.ts";
+import type { LogEntry } from "../cluster/cluster.ts";
+import { type OverrideDefinition, type PolicyDefinition, untilOf } from "./definitions.ts";
+import type { PolicyEdits } from "./policy-edits.ts";
+
+/** A change with a new meaning needs a new kind, which earlier versions report and do not apply. */
+export const CHANGE_KINDS = [
+  "policy",
+  "plan",
+  "override",
+  "grant",
+  "reset",
+  "reset-limit",
+  "unblock",
+] as const;
+
+export interface Change {
+  readonly id: string;
+  /** The number by which people refer to it. Two sides of a partition may use the same one. */
+  readonly revision: number;
+  /** In ISO 8601. It decides the order of changes. */
+  readonly at: string;
+  readonly author: string;
+  /** Name of the token or certificate. */
+  readonly caller: string;
+  readonly reason: string;
+  readonly kind: (typeof CHANGE_KINDS)[number];
+  readonly policy: string;
+  /** Absent for a policy. */
+  readonly key?: string | undefined;
+  /** Only for a grant: tells it from the other grants of its key. */
+  readonly grantId?: string | undefined;
+  /** For a reset: its options. */
+  readonly limit?: string | undefined;
+  readonly previous?: boolean | undefined;
+  /** The value before the change. For a reset, it is the status of the key's limits. */
+  readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
+  /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */
+  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
+  readonly summary: string;
+  /** Id of the change that this one undoes. */
+  readonly undoes?: string | undefined;
+  /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
+  readonly wasSet: boolean;
+  readonly isSet: boolean;
+  /** Id of the previous change of the same target. */
+  readonly replaces?: string | undefined;
+  /** Hash of the definition that the file had for the target then. */
+  readonly fileDigest?: string | undefined;
+  /** The override's limits and units that its policy did not have at that time. See LivePolicy.lacks(). */
+  readonly adds?: readonly string[] | undefined;
+  /** For an override with limits: the ids that its policy had at that time. */
+  readonly ids?: PolicyIds | undefined;
+}
+
+/** The subject of a change. A key's plan and its other override are separate targets, which change independently. */
+export type ChangeTarget = Pick<Change, "kind" | "policy" | "key" | "grantId">;
+
+/** A newer version may have written a change of another kind. */
+export function isKnown({ kind }: ChangeTarget): boolean {
+  return CHANGE_KINDS.includes(kind);
+}
+
+/** Orders changes by time. */
+export function inOrder(a: Change, b: Change): number {
+  if (a.at !== b.at) return a.at < b.at ? -1 : 1;
+  return a.revision - b.revision || (a.id < b.id ? -1 : 1);
+}
+
+/** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
+export function endOf({ kind, isSet, after }: Change): number {
+  if (!isSet) return 0;
+  if (kind === "grant") return toMs((after as Grant).periodEnd);
+  // A policy has no `until`, so it never ends.
+  return untilOf(after as OverrideDefinition);
+}
+
+/** Returns the size of a change as JSON, in bytes. */
+export function sizeOf(change: Change): number {
+  return Buffer.byteLength(JSON.stringify(change));
+}
+
+/** Returns the number that a change adds to the digest of a log: 48 bits of a hash of its id. */
+export function weightOf({ id }: Change): number {
+  return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
+}
+
+export function entryOf(change: Change): LogEntry {
+  return [weightOf(change), JSON.stringify(change)];
+}
+
+/** @throws Error if the string is not a valid change. The message never quotes it, since it may hold personal data. */
+export function parseChange(text: string): Change {
+  const change = tryParseChange(text);
+  if (change === undefined) throw new Error(DAMAGED);
+  return change;
+}
+
+export function tryParseChange(text: string): Change | undefined {
+  try {
+    const change = JSON.parse(text) as Change;
+    return isChange(change) ? change : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export const DAMAGED = "the change log is damaged, or was written by a newer version";
+
+/** Checks the fields that the log itself needs. The value is validated when the change is applied. */
+function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
+  const hasValue = !isSet || (typeof after === "object" && after !== null);
+  const areStrings = [id, at, kind, policy, key].every((value) => typeof value === "string");
+  return areStrings && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
+}
