@@ -29,12 +29,12 @@ export function metadataWriter(message: Buffer) {
     limit: limit && `requests_per_unit:${limit.requestsPerUnit ?? 0} unit:${limit.unit}`,
     hitsAddend: hitsAddend && (hitsAddend.value ?? 0),
   }));
-  return (response: Buffer, { request, domain, questions }: AnsweredRequest): Buffer => {
+  return (response: Buffer, { request, domain, calls }: AnsweredRequest): Buffer => {
     let metadata: unknown;
-    for (const [index, question] of questions.entries()) {
-      if (!question || question.isDenied || question.alternative === "exhausted") continue;
+    for (const [index, call] of calls.entries()) {
+      if (!call || call.isDenied || call.alternative === "exhausted") continue;
       const { rule } = findRule(domain.tree, request.descriptors[index]!.entries) ?? {};
-      if (rule?.policy === question.request.policy)
+      if (rule?.policy === call.request.policy)
         metadata = merge(metadata, rule.original?.metadata);
     }
     const hitsAddend = sent.hitsAddend || undefined;

@@ -32,11 +32,11 @@ export async function openRatelimit(
   service.extension = (message) => {
     const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
     return (response, answered) => {
-      const { questions } = answered;
+      const { calls } = answered;
       // A denial stands, also one for overload: after an error, Envoy may allow the request.
       const hasFailed =
-        questions.some((question) => question?.decision?.source === "fail-open") &&
-        !questions.some((question) => question?.isDenied);
+        calls.some((call) => call?.decision?.source === "fail-open") &&
+        !calls.some((call) => call?.isDenied);
       metrics?.count(answered, hasFailed);
       if (hasFailed) throw NO_REDIS;
       return addMetadata?.(response, answered) ?? response;

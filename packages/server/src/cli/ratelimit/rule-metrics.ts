@@ -35,17 +35,17 @@ export class RuleMetrics {
       typeof nearLimit === "string" ? Number.parseFloat(nearLimit) / 100 : nearLimit;
   }
 
-  count({ request, domain, questions }: AnsweredRequest, hasFailed: boolean): void {
-    for (const [index, question] of questions.entries()) {
-      if (question === undefined || question.kind === "refund") continue;
+  count({ request, domain, calls }: AnsweredRequest, hasFailed: boolean): void {
+    for (const [index, call] of calls.entries()) {
+      if (call === undefined || call.kind === "refund") continue;
       const { entries } = request.descriptors[index]!;
       const rules: DescriptorRule[] = [];
-      if (!question.request.limits) findRule(domain.tree, entries, rules);
+      if (!call.request.limits) findRule(domain.tree, entries, rules);
       const series = this.#find(request.domain, entries, rules);
-      const { decision, isDenied, alternative } = question;
+      const { decision, isDenied, alternative } = call;
       const isOver = isDenied || decision?.shadow || alternative === "exhausted";
       // Otherwise the denials of a budget, which have a cost of 0, would not show.
-      const hits = question.hits || (isOver ? 1 : 0);
+      const hits = call.hits || (isOver ? 1 : 0);
       series.total_hits += hits;
       if (hasFailed) continue;
       if (decision?.shadow) series.shadow_mode += hits;

@@ -24,7 +24,7 @@ import type { FrontendContext, GrpcService } from "../frontend.ts";
 import { type AskOptions, askLimiter, countSteps, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
-import { buildQuestions, type IndexedDomain } from "./questions.ts";
+import { buildQuestions, type IndexedDomain } from "./descriptor-calls.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { RequestReports } from "./request-reports.ts";
 import { createRuleTree } from "./rule-tree.ts";
@@ -43,7 +43,7 @@ const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived 
 export interface AnsweredRequest {
   readonly request: RateLimitRequest;
   readonly domain: IndexedDomain;
-  readonly questions: readonly (DescriptorCall | undefined)[];
+  readonly calls: readonly (DescriptorCall | undefined)[];
 }
 
 export class RateLimitService implements GrpcService {
@@ -137,7 +137,7 @@ export class RateLimitService implements GrpcService {
         domain.headers !== false,
         this.numberHeaders,
       );
-      return finish ? finish(response, { request, domain, questions }) : response;
+      return finish ? finish(response, { request, domain, calls: questions }) : response;
     };
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);

@@ -4,7 +4,7 @@
 import { nearest, show } from "tidegate/internal/options";
 import type { FrontendContext } from "../frontend.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
-import type { IndexedDomain } from "./questions.ts";
+import type { IndexedDomain } from "./descriptor-calls.ts";
 import type { DescriptorEntry } from "./read-request.ts";
 import { findMismatch } from "./rule-tree.ts";
 
