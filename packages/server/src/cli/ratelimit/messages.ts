@@ -34,8 +34,7 @@ export function metadataWriter(message: Buffer) {
     for (const [index, call] of calls.entries()) {
       if (!call || call.isDenied || call.alternative === "exhausted") continue;
       const { rule } = findRule(domain.tree, request.descriptors[index]!.entries) ?? {};
-      if (rule?.policy === call.request.policy)
-        metadata = merge(metadata, rule.original?.metadata);
+      if (rule?.policy === call.request.policy) metadata = merge(metadata, rule.original?.metadata);
     }
     const hitsAddend = sent.hitsAddend || undefined;
     const dynamicMetadata = toStruct({ domain: sent.domain, descriptors, hitsAddend, metadata });

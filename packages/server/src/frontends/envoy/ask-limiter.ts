@@ -1,133 +1,146 @@
-// Asks the limiter about the descriptors of one call: first the refunds, then the peeks and charges, then all checks as
-// one.
+// Runs the limiter calls for the descriptors of one request from Envoy: first the refunds, then the peeks and charges,
+// and last the checks, all or nothing. Each outcome is written into its call, which saves allocations on the hot path.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
 import { chargeAfterwards, countCheckSteps, peekBeforeCharge } from "tidegate/internal/service";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
-/** One descriptor that has a policy, and later its answer. */
+/** The limiter call for one descriptor. Only this file writes its mutable fields. */
 export interface DescriptorCall {
   /**
    * A "charge" is taken even if it is denied. Envoy may report a cost after the response, and that call looks like any
    * other. If it took nothing, the last units of a limit would never be used up.
    */
   readonly kind: "check" | "peek" | "charge" | "refund";
-  request: CheckRequest & { readonly policy: string };
+  readonly request: CheckRequest & { readonly policy: string };
   /** The cost that Envoy has sent. */
   readonly hits: number;
-  /** Undefined after a failed refund, and possibly if another descriptor was denied. */
+  /** Stays undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
-  /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
+  /**
+   * Set if the rule is an `alternative`: of all such calls, only one must be allowed. It begins as "open", and becomes
+   * "exhausted" if it would be denied while another alternative has room.
+   */
   alternative: "open" | "exhausted" | undefined;
 }
 
 export interface AskOptions {
   readonly limiter: Limiter;
-  /** Receives the error of a refund. The other questions are still decided. */
+  /** Receives the error of a refund. The other calls are still decided. */
   readonly refundFailed: (error: unknown) => void;
-  /**
-   * Receives the answered questions that the limiter has not reported to its telemetry.
-   * @param checks the others.
-   */
-  readonly report: (questions: DescriptorCall[], checks: readonly DescriptorCall[]) => void;
+  /** The limiter's telemetry sees only checks. This receives the other decided calls, and those checks. */
+  readonly report: (unreported: DescriptorCall[], checks: readonly DescriptorCall[]) => void;
 }
 
 /**
- * Writes the answers into the questions. Returns a promise only if memory cannot decide them.
+ * Decides the calls. If they are all checks that memory can decide, it returns no promise.
  * @throws the limiter's error for a check or a peek.
  */
 export function askLimiter(
-  questions: readonly DescriptorCall[],
+  calls: readonly DescriptorCall[],
   options: AskOptions,
 ): NowOrLater<void> {
   // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
-  for (const { kind, alternative } of questions)
-    if (kind !== "check" || alternative) return askInSteps(questions, options);
-  return check(options.limiter, questions);
+  return calls.every(isPlainCheck)
+    ? checkTogether(options.limiter, calls)
+    : askInSteps(calls, options);
 }
 
-const isCheck = ({ kind }: DescriptorCall) => kind === "check";
+/** Returns how many round trips to the store askLimiter() may need, one after another. */
+export function countSteps(calls: readonly DescriptorCall[], limiter: Limiter): number {
+  if (calls.length === 1) return 1;
 
-/** Returns how often askLimiter() may wait for the store, one call after another. */
-export function countSteps(questions: readonly DescriptorCall[], limiter: Limiter): number {
-  if (questions.length === 1) return 1;
-  const checks = questions.filter(isCheck).map(({ request }) => request);
-  return (
-    Number(questions.some(({ kind }) => kind === "refund")) +
-    Number(questions.some(({ alternative }) => alternative)) +
-    Number(questions.some((question) => question.kind !== "refund" && !isCheck(question))) +
-    (checks.length > 1 ? countCheckSteps(limiter, checks) : checks.length)
-  );
+  const checks = calls.filter(isCheck).map(({ request }) => request);
+  let steps = checks.length > 1 ? countCheckSteps(limiter, checks) : checks.length;
+  if (calls.some(isRefund)) steps += 1;
+  if (calls.some(isAlternative)) steps += 1;
+  if (calls.some(isPeekOrCharge)) steps += 1;
+  return steps;
 }
+
+const isCheck = (call: DescriptorCall) => call.kind === "check";
+const isRefund = (call: DescriptorCall) => call.kind === "refund";
+const isPeekOrCharge = (call: DescriptorCall) => call.kind === "peek" || call.kind === "charge";
+const isAlternative = (call: DescriptorCall) => call.alternative !== undefined;
+const isPlainCheck = (call: DescriptorCall) => isCheck(call) && !isAlternative(call);
 
 async function askInSteps(
-  all: readonly DescriptorCall[],
+  allCalls: readonly DescriptorCall[],
   { limiter, refundFailed, report }: AskOptions,
 ): Promise<void> {
-  const askEach = (some: readonly DescriptorCall[], ask: Ask) =>
-    Promise.all(some.map(async (question) => answer(question, await ask(limiter, question))));
-  const refunds = all.filter(({ kind }) => kind === "refund");
-  if (refunds.length > 0) await askEach(refunds, refund).catch(refundFailed);
-  const questions = all.filter(({ kind }) => kind !== "refund");
-  const alternatives = questions.filter(({ alternative }) => alternative);
-  if (alternatives.length > 1) await findExhausted(limiter, alternatives);
-  const open = questions.filter(
-    (question) => question.kind === "charge" || question.alternative !== "exhausted",
+  const refunds = allCalls.filter(isRefund);
+  if (refunds.length > 0) {
+    await decideEach(refunds, ({ request }) => limiter.refund(request)).catch(refundFailed);
+  }
+
+  const calls = allCalls.filter((call) => !isRefund(call));
+  const alternatives = calls.filter(isAlternative);
+  if (alternatives.length > 1) await markExhausted(limiter, alternatives);
+
+  // An exhausted alternative is skipped, unless it reports a cost that has already been spent.
+  const active = calls.filter((call) => call.kind === "charge" || call.alternative !== "exhausted");
+  const peeksAndCharges = active.filter(isPeekOrCharge);
+  const checks = active.filter(isCheck);
+
+  await decideEach(peeksAndCharges, ({ kind, request }) =>
+    kind === "charge" ? chargeAfterwards(limiter, request) : peekBeforeCharge(limiter, request),
   );
-  await askEach(
-    open.filter((question) => !isCheck(question)),
-    peekOrCharge,
-  );
-  let checks = open.filter(isCheck);
-  if (questions.some(({ isDenied }) => isDenied)) {
-    // They take nothing, but one of them may have a longer wait.
-    await askEach(checks, peek);
-    checks = [];
-  } else if (checks.length > 0) await check(limiter, checks);
-  report(
-    open.filter((question) => !checks.includes(question)),
-    checks,
-  );
+
+  if (calls.some(({ isDenied }) => isDenied)) {
+    // The request is denied, so the checks must take nothing. Peek anyway, because one may have a longer wait.
+    await decideEach(checks, ({ request }) => peekBeforeCharge(limiter, request));
+    report(active, []);
+    return;
+  }
+
+  if (checks.length > 0) await checkTogether(limiter, checks);
+  report(peeksAndCharges, checks);
 }
 
-type Ask = (limiter: Limiter, question: DescriptorCall) => NowOrLater<Decision>;
+/** Decides the calls in parallel, and independently of each other. */
+function decideEach(
+  calls: readonly DescriptorCall[],
+  decide: (call: DescriptorCall) => NowOrLater<Decision>,
+): Promise<unknown> {
+  return Promise.all(calls.map(async (call) => recordDecision(call, await decide(call))));
+}
 
-const refund: Ask = (limiter, { request }) => limiter.refund(request);
-const peek: Ask = (limiter, { request }) => peekBeforeCharge(limiter, request);
-const peekOrCharge: Ask = (limiter, question) =>
-  question.kind === "charge"
-    ? chargeAfterwards(limiter, question.request)
-    : peek(limiter, question);
-
-function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
+/** Takes the costs of all checks, or of none. */
+function checkTogether(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
-  const requests = checks.length === 1 ? checks[0]!.request : checks.map(({ request }) => request);
+  const only = checks.length === 1 ? checks[0] : undefined;
+  const requests = only?.request ?? checks.map(({ request }) => request);
+
   return andThen(limiter.checkNow(requests) ?? limiter.check(requests), (decision) => {
+    if (only !== undefined) return recordDecision(only, decision);
+
     for (let index = 0; index < checks.length; index += 1) {
-      const partDecision = checks.length === 1 ? decision : decision.parts![index];
-      if (partDecision !== undefined) answer(checks[index]!, partDecision);
+      const partDecision = decision.parts?.[index];
+      if (partDecision !== undefined) recordDecision(checks[index]!, partDecision);
     }
   });
 }
 
-async function findExhausted(
+/** Marks the alternatives that have no room. If none has room, all stay open, so that they deny the request. */
+async function markExhausted(
   limiter: Limiter,
   alternatives: readonly DescriptorCall[],
 ): Promise<void> {
   const decisions = await Promise.all(
-    alternatives.map((alternative) => peek(limiter, alternative)),
+    alternatives.map(({ request }) => peekBeforeCharge(limiter, request)),
   );
   if (!decisions.some(({ allowed }) => allowed)) return;
-  for (const [index, question] of alternatives.entries()) {
-    if (decisions[index]!.allowed) continue;
-    question.decision = decisions[index];
-    question.alternative = "exhausted";
+
+  for (const [index, call] of alternatives.entries()) {
+    const decision = decisions[index];
+    if (decision?.allowed) continue;
+    call.decision = decision;
+    call.alternative = "exhausted";
   }
 }
 
-function answer(question: DescriptorCall, decision: Decision): void {
-  question.decision = decision;
-  question.isDenied =
-    !decision.allowed && question.kind !== "refund" && question.alternative !== "exhausted";
+function recordDecision(call: DescriptorCall, decision: Decision): void {
+  call.decision = decision;
+  call.isDenied = !decision.allowed && !isRefund(call) && call.alternative !== "exhausted";
 }

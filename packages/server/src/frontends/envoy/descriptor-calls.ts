@@ -1,167 +1,136 @@
-// Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
+// Turns the descriptors of Envoy's request into calls of the limiter. A descriptor is a list of entries, such as
+// [user=42, path=/login]. The rules of its domain choose its policy and key, unless it carries a limit override.
 
-import type { Limit, Limiter } from "tidegate";
-import { requestError } from "tidegate/internal/options";
+import type { Cost, Limiter } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
 import type { DescriptorCall } from "./ask-limiter.ts";
-import { buildDescriptorKey } from "./descriptor-key.ts";
-import type { Domain } from "./envoy-settings.ts";
+import { resolveOverride, useLowestOverrides } from "./limit-overrides.ts";
+import type { Misses } from "./misses.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
-import { findRule, type RuleTree } from "./rule-tree.ts";
-import { UNITS, windowOf } from "./units.ts";
+import { findRule, type IndexedDomain } from "./rule-tree.ts";
 
-export interface IndexedDomain extends Domain {
-  readonly tree: RuleTree;
-}
-
-/** Receives the descriptors that are not counted as Envoy asks. */
-export interface Misses {
-  noRule(name: string, domain: IndexedDomain, entries: Descriptor["entries"]): void;
-  ignoredOverride(reason: string): void;
-}
-
-/** Returns a question for each descriptor, in order; undefined for a descriptor without a limit. */
-export function buildQuestions(
+/** Returns a call for each descriptor, in order; undefined for a descriptor without a limit. */
+export function buildCalls(
   request: RateLimitRequest,
   domain: IndexedDomain,
   misses: Misses,
   limiter: Limiter,
 ): (DescriptorCall | undefined)[] {
-  let replaced: string[] | undefined;
-  let overrides: DescriptorCall[] | undefined;
-  const questions = request.descriptors.map((descriptor) => {
-    const kind = kindOf(descriptor, request, domain);
-    descriptor.cost ??= request.cost;
-    try {
-      if (descriptor.limit !== undefined) {
-        const question = buildOverrideQuestion(descriptor, kind, domain, limiter);
-        overrides ??= [];
-        overrides.push(question);
-        return question;
-      }
-    } catch (error) {
-      misses.ignoredOverride(messageOf(error));
+  const calls: (DescriptorCall | undefined)[] = [];
+  // Few rules have `replaces`, so most requests need no list.
+  let replacedPolicies: string[] | undefined;
+
+  for (const descriptor of request.descriptors) {
+    const overrideCall = tryOverride(descriptor, request, domain, misses, limiter);
+    if (overrideCall !== undefined) {
+      calls.push(overrideCall);
+      continue;
     }
-    const found = findRule(domain.tree, descriptor.entries);
-    if (found === undefined) return void misses.noRule(request.domain, domain, descriptor.entries);
-    const { policy, plan, unit, replaces, alternative } = found.rule;
+
+    const match = findRule(domain.tree, descriptor.entries);
+    if (match === undefined) {
+      misses.noRule(request.domain, domain, descriptor.entries);
+      calls.push(undefined);
+      continue;
+    }
+
+    const { policy, plan, unit, alternative, replaces } = match.rule;
     if (replaces !== undefined) {
-      replaced ??= [];
-      replaced.push(...replaces);
+      replacedPolicies ??= [];
+      replacedPolicies.push(...replaces);
     }
-    if (policy === undefined) return undefined;
-    const question = buildQuestion(descriptor, kind, { policy, key: found.key, plan, unit });
-    if (alternative === true) question.alternative = "open";
-    return question;
-  });
-  if (overrides !== undefined)
-    useLowestOverrides(questions.filter((question) => question !== undefined));
-  if (replaced === undefined) return questions;
-  return questions.map((question) =>
-    question && replaced!.includes(question.request.policy) && !overrides?.includes(question)
-      ? undefined
-      : question,
-  );
+    const target =
+      policy === undefined ? undefined : { policy, key: match.key, plan, unit, alternative };
+    calls.push(target === undefined ? undefined : buildCall(descriptor, request, domain, target));
+  }
+
+  const remaining = replacedPolicies ? dropReplaced(calls, replacedPolicies) : calls;
+  return remaining.some(isOverrideCall) ? useLowestOverrides(remaining) : remaining;
 }
 
-/** Questions with the same policy and key share a count, so they need the same limit. */
-function useLowestOverrides(questions: readonly DescriptorCall[]): void {
-  const groups = Map.groupBy(questions, ({ request }) => `${request.policy} ${request.key}`);
-  for (const same of groups.values()) {
-    const lists = same.flatMap(({ request }) => (request.limits ? [request.limits] : []));
-    if (lists.length === 0) continue;
-    const limits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
-    for (const question of same) question.request = { ...question.request, limits };
+/** Returns undefined if the descriptor has no limit override, or an invalid one. Its rule then applies. */
+function tryOverride(
+  descriptor: Descriptor,
+  request: RateLimitRequest,
+  domain: IndexedDomain,
+  misses: Misses,
+  limiter: Limiter,
+): DescriptorCall | undefined {
+  if (descriptor.limit === undefined) return undefined;
+
+  try {
+    const { policy, key, limits } = resolveOverride(
+      descriptor.limit,
+      descriptor.entries,
+      domain,
+      limiter,
+    );
+    const call = buildCall(descriptor, request, domain, { policy, key });
+    const withLimits = { ...call.request, limits };
+    // Validate the limit now. In the check, an invalid limit would fail all descriptors of the request.
+    limiter.describe(policy, undefined, withLimits);
+    return { ...call, request: withLimits };
+  } catch (error) {
+    misses.ignoredOverride(messageOf(error));
+    return undefined;
   }
 }
 
-/** The limit of an override is a window, so it has `limit`. */
-function unitsOf([window]: readonly Limit[]): number {
-  return (window as Extract<Limit, { limit: number }>).limit;
-}
-
-type QuestionKind = DescriptorCall["kind"];
-
-/** Envoy names each cost that it reports after a response. Only the default cost of 1 is surely that of a request. */
-function kindOf(
-  { cost, isRefund }: Descriptor,
-  request: RateLimitRequest,
-  { chargeDenied }: Domain,
-): QuestionKind {
-  if (isRefund) return "refund";
-  if (cost === 0) return "peek";
-  return chargeDenied && (cost !== undefined || request.cost > 1) ? "charge" : "check";
-}
-
-/** The count that a descriptor uses. */
-interface DescriptorCount {
+/** The counter that a descriptor uses, with the options of its rule. */
+interface Target {
   readonly policy: string;
   readonly key: string;
   readonly plan?: string | undefined;
   readonly unit?: string | undefined;
+  readonly alternative?: boolean | undefined;
 }
 
-function buildQuestion(
+function buildCall(
   descriptor: Descriptor,
-  kind: QuestionKind,
-  { policy, key, plan, unit }: DescriptorCount,
+  request: RateLimitRequest,
+  domain: IndexedDomain,
+  { policy, key, plan, unit, alternative }: Target,
 ): DescriptorCall {
-  const hits = descriptor.cost!;
-  // A peek asks whether a unit is left.
-  const units = kind === "peek" ? 1 : hits;
-  const request = { policy, key, cost: unit === undefined ? units : { [unit]: units }, plan };
-  return { kind, request, hits, decision: undefined, isDenied: false, alternative: undefined };
-}
+  const kind = kindOf(descriptor, request, domain);
+  const hits = descriptor.cost ?? request.cost;
+  // A peek tests whether one more unit is left.
+  const amount = kind === "peek" ? 1 : hits;
+  const cost: Cost = unit === undefined ? amount : { [unit]: amount };
 
-/**
- * Returns the count for a limit that Envoy sends. With `shareCounts`, that is the count of the descriptor's rule, if it
- * is one fixed window of this length. It is in shadow mode if the rule is.
- */
-function countOfOverride(
-  { entries }: Descriptor,
-  { window, windowMs }: { window: string; windowMs: number },
-  { overridePolicy, shadowOverridePolicy, shareCounts, tree }: IndexedDomain,
-  limiter: Limiter,
-): DescriptorCount & { name?: string } {
-  const found = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
-  const { policy, plan, unit } = found?.rule ?? {};
-  const description = policy === undefined ? undefined : limiter.describe(policy);
-  const [limit, second] = description?.limits ?? [];
-  const isSame = limit?.algorithm === "fixed-window" && limit.windowMs === windowMs && !second;
-  if (shareCounts && isSame && (plan ?? unit) === undefined)
-    return { policy: policy!, key: found!.key, name: limit.name };
   return {
-    policy: (description?.shadow && shadowOverridePolicy) || overridePolicy!,
-    // With the window, so that equal entries can have one limit per second and another per day.
-    key: buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]),
+    kind,
+    request: { policy, key, cost, plan },
+    hits,
+    decision: undefined,
+    isDenied: false,
+    alternative: alternative ? "open" : undefined,
   };
 }
 
-/** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
-function buildOverrideQuestion(
+function kindOf(
   descriptor: Descriptor,
-  kind: QuestionKind,
+  request: RateLimitRequest,
   domain: IndexedDomain,
-  limiter: Limiter,
-): DescriptorCall {
-  const { requests, unit: code, multiplier } = descriptor.limit!;
-  const unit = UNITS.find((candidate) => candidate.code === code);
-  if (domain.overridePolicy === undefined)
-    throw requestError(
-      "overridePolicy",
-      "set in the domain, to a policy without gossip",
-      undefined,
-    );
-  if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
-  const window = windowOf(unit, multiplier);
-  const windowMs = 1_000 * unit.seconds * multiplier;
-  const { name, ...count } = countOfOverride(descriptor, { window, windowMs }, domain, limiter);
-  const question = buildQuestion(descriptor, kind, count);
-  const limits: Limit[] = [
-    { algorithm: "fixed-window", limit: requests, window, ...(name && { name }) },
-  ];
-  const request = { ...question.request, limits };
-  // This throws for an invalid limit, while the descriptor can still fall back to its rule.
-  limiter.describe(count.policy, undefined, request);
-  return { ...question, request };
+): DescriptorCall["kind"] {
+  if (descriptor.isRefund) return "refund";
+  if (descriptor.cost === 0) return "peek";
+
+  // Any explicit cost may be one that Envoy reports after the response. Only the default of 1 surely comes before it.
+  const hasExplicitCost = descriptor.cost !== undefined || request.cost > 1;
+  return domain.chargeDenied && hasExplicitCost ? "charge" : "check";
+}
+
+/** Drops the calls to policies that a matched rule `replaces`. A limit override is never replaced. */
+function dropReplaced(
+  calls: readonly (DescriptorCall | undefined)[],
+  replacedPolicies: readonly string[],
+): (DescriptorCall | undefined)[] {
+  return calls.map((call) => {
+    if (call === undefined || isOverrideCall(call)) return call;
+    return replacedPolicies.includes(call.request.policy) ? undefined : call;
+  });
+}
+
+function isOverrideCall(call: DescriptorCall | undefined): boolean {
+  return call?.request.limits !== undefined;
 }

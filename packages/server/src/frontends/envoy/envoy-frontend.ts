@@ -1,18 +1,19 @@
-// The Envoy frontend: its rate limit service and its quota service, on the gRPC port.
+// The Envoy frontend: its rate limit service and its quota service, on the gRPC port. This file is loaded with
+// every configuration, so the services are imported only if the section `envoy` is set.
 
 import type { KeyForm } from "tidegate-control";
 import { listFirstNames } from "../../base/words.ts";
-import type { Frontend } from "../frontend.ts";
+import type { CommonSettings, Frontend, FrontendContext, OpenFrontend } from "../frontend.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";
+import { checkEnvoy, findPolicyUses, overridePoliciesOf, type PolicyUse } from "./check-envoy.ts";
 import {
-  checkEnvoy,
-  completeEnvoy,
-  findPolicyUses,
-  overridePoliciesOf,
-  type PolicyUse,
-} from "./check-envoy.ts";
-import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
+  type DescriptorRule,
+  type EnvoySection,
+  type EnvoySettings,
+  envoySchema,
+} from "./envoy-settings.ts";
+import { completeEnvoy } from "./imported-limits.ts";
 import { describeQuotas, findQuotaWarnings } from "./quota/quota-rules.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
 
@@ -21,88 +22,113 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
   complete: completeEnvoy,
   check: checkEnvoy,
   warn: findQuotaWarnings,
-  validatePolicy: (policy, { envoy }) =>
-    proxyProblems(policy, (envoy && groupRulesByPolicy(envoy).get(policy.name)) ?? []),
+
+  validatePolicy(policy, { envoy }) {
+    const uses = envoy === undefined ? undefined : groupUsesByPolicy(envoy).get(policy.name);
+    return proxyProblems(policy, uses ?? []);
+  },
+
   describe(settings) {
-    const names = Object.keys(settings.envoy?.domains ?? {});
-    const Envoy =
-      names.length > 0 ? [`rate limit service on the gRPC port, for ${listFirstNames(names)}`] : [];
-    const { url, nodeId } = settings.envoy?.xds ?? {};
-    const xDS = url ? [`limits for Envoy from ${url}, as the node ${nodeId}`] : [];
-    return { Envoy, xDS, Quotas: describeQuotas(settings) };
-  },
-  keyForms({ envoy }) {
-    const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
-      const forms = formsOfRules(`the Envoy domain ${name}`, domain.descriptors, []);
-      return [
-        ...forms,
-        ...overridePoliciesOf(domain).map((policy) => formOfOverrides(name, policy)),
-      ];
-    });
-    const quotas = (envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
-      if (key !== undefined) return { policy, description: "", fits: () => true };
-      return singleForm(`envoy.quotas[${index}]`, policy, "all");
-    });
-    return [...domains, ...quotas];
-  },
-  async open(context, { envoy }) {
-    if (envoy === undefined) return undefined;
-    const { RateLimitService } = await import("./rate-limit-service.ts");
-    const { QuotaService } = await import("./quota/quota-service.ts");
-    const quotas = new QuotaService(context, envoy);
-    const rateLimits = new RateLimitService(context, envoy);
-    const services = [rateLimits, quotas];
-    context.grpcServices.push(...services);
-    let xds: XdsLimits | undefined;
-    rateLimits.lacksLimits = () => xds?.isWaiting ?? envoy.xds !== undefined;
-    // A new node would otherwise get calls before its limits, in each rolling update.
-    const tried = envoy.xds ? context.node.readiness.hold() : () => undefined;
+    const { domains = {}, xds } = settings.envoy ?? {};
+    const names = Object.keys(domains);
     return {
-      start(amend) {
-        const keepsExtras = rateLimits.extension !== undefined;
-        xds = new XdsLimits({ ...context, keepsExtras, tried }, amend);
-        xds.follow(envoy.xds);
-      },
-      reload(settings) {
-        for (const service of services) service.reload(settings.envoy);
-        xds?.follow(settings.envoy?.xds);
-      },
-      drain() {
-        xds?.stop();
-        return quotas.close();
-      },
+      Envoy:
+        names.length > 0
+          ? [`rate limit service on the gRPC port, for ${listFirstNames(names)}`]
+          : [],
+      xDS: xds?.url ? [`limits for Envoy from ${xds.url}, as the node ${xds.nodeId}`] : [],
+      Quotas: describeQuotas(settings),
     };
+  },
+
+  keyForms({ envoy }) {
+    const domainForms = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => [
+      ...formsOfRules(`the Envoy domain ${name}`, domain.descriptors, []),
+      ...overridePoliciesOf(domain).map((policy) => formOfOverrides(name, policy)),
+    ]);
+    const quotaForms = (envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
+      if (key === undefined) return singleForm(`envoy.quotas[${index}]`, policy, "all");
+      // The key is a value that Envoy sends, so it can be any string.
+      return { policy, description: "", fits: () => true };
+    });
+    return [...domainForms, ...quotaForms];
+  },
+
+  async open(context, { envoy }) {
+    return envoy === undefined ? undefined : openServices(context, envoy);
   },
 };
 
-const uses = new WeakMap<EnvoySection, ReadonlyMap<string, readonly PolicyUse[]>>();
+async function openServices(
+  context: FrontendContext,
+  envoy: EnvoySection,
+): Promise<OpenFrontend<EnvoySettings & CommonSettings>> {
+  const { RateLimitService } = await import("./rate-limit-service.ts");
+  const { QuotaService } = await import("./quota/quota-service.ts");
 
-/** Returns the rules by the policy that decides them. Cached, because there may be thousands of each. */
-function groupRulesByPolicy(envoy: EnvoySection) {
-  if (!uses.has(envoy)) {
-    const all = Object.entries(envoy.domains).flatMap((domain) => findPolicyUses(...domain));
-    const deciding = all.filter(({ setting }) => setting !== "replaces");
-    uses.set(
-      envoy,
-      Map.groupBy(deciding, ({ policy }) => policy),
-    );
-  }
-  return uses.get(envoy)!;
+  // xDS changes the settings of the running service, so it cannot begin before start().
+  let xds: XdsLimits | undefined;
+  const isWaitingForXds = () => (xds === undefined ? envoy.xds !== undefined : xds.isWaiting);
+
+  const quotas = new QuotaService(context, envoy);
+  const rateLimits = new RateLimitService(context, envoy, isWaitingForXds);
+  context.grpcServices.push(rateLimits, quotas);
+
+  // The node is not ready until xDS has been tried. In a rolling update, it would otherwise get calls before its
+  // limits.
+  const releaseReadiness = envoy.xds ? context.node.readiness.hold() : () => undefined;
+
+  return {
+    start(amend) {
+      const keepsExtras = rateLimits.extension !== undefined;
+      xds = new XdsLimits({ ...context, keepsExtras, releaseReadiness }, amend);
+      xds.follow(envoy.xds);
+    },
+    reload(settings) {
+      rateLimits.reload(settings.envoy);
+      quotas.reload(settings.envoy);
+      xds?.follow(settings.envoy?.xds);
+    },
+    drain() {
+      xds?.stop();
+      quotas.close();
+    },
+  };
 }
 
+type UsesByPolicy = ReadonlyMap<string, readonly PolicyUse[]>;
+
+/** Each policy is validated separately, and there may be thousands of policies and of rules. */
+const usesCache = new WeakMap<EnvoySection, UsesByPolicy>();
+
+/** Returns the settings that let a policy decide descriptors. */
+function groupUsesByPolicy(envoy: EnvoySection): UsesByPolicy {
+  const cached = usesCache.get(envoy);
+  if (cached !== undefined) return cached;
+
+  const uses = Object.entries(envoy.domains)
+    .flatMap(([name, domain]) => findPolicyUses(name, domain))
+    .filter(({ setting }) => setting !== "replaces");
+  const grouped = Map.groupBy(uses, ({ policy }) => policy);
+  usesCache.set(envoy, grouped);
+  return grouped;
+}
+
+/** Returns the form of the keys that each rule builds: a part for each entry whose values are counted separately. */
 function formsOfRules(
   source: string,
   rules: readonly DescriptorRule[],
-  above: readonly KeyPart[],
+  parentParts: readonly KeyPart[],
 ): KeyForm[] {
   return rules.flatMap(({ key, value = "*", shared, policy, descriptors = [] }) => {
-    const parts = value.includes("*") && !shared ? [...above, `header:${key}` as const] : above;
-    const below = formsOfRules(source, descriptors, parts);
-    if (policy === undefined) return below;
-    return [
-      parts.length > 0 ? joinedForm(source, policy, parts) : singleForm(source, policy, "*"),
-      ...below,
-    ];
+    const isCountedByValue = value.includes("*") && !shared;
+    const parts = isCountedByValue ? [...parentParts, `header:${key}` as const] : parentParts;
+    const childForms = formsOfRules(source, descriptors, parts);
+    if (policy === undefined) return childForms;
+
+    const form =
+      parts.length > 0 ? joinedForm(source, policy, parts) : singleForm(source, policy, "*");
+    return [form, ...childForms];
   });
 }
 
@@ -110,6 +136,7 @@ function formOfOverrides(domain: string, policy: string): KeyForm {
   return {
     policy,
     description: `the limit overrides of the Envoy domain ${domain}, whose keys are NAME|VALUE|WINDOW`,
-    fits: (key) => /\*|^sha256:|\|.*\|/s.test(key),
+    // A pattern, the hash of a long key, or a key with at least three parts.
+    fits: (key) => key.includes("*") || key.startsWith("sha256:") || key.split("|").length >= 3,
   };
 }

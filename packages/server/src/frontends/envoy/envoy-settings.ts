@@ -1,4 +1,5 @@
 // The section `envoy`: the rules that map Envoy's descriptors and quota buckets to policies and keys.
+// A descriptor is a list of entries, such as [user=42, path=/login]. Rules form a tree, with a level for each entry.
 
 import { validateIpv6Prefix } from "tidegate/internal/options";
 import {
@@ -10,6 +11,7 @@ import {
   oneOrMany,
   optional,
   policyEntries,
+  type ReportProblem,
   recursive,
   refine,
   type Schema,
@@ -22,8 +24,8 @@ import { policyReference } from "../../node/policy-settings.ts";
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "./rule-schema.ts";
 import { xdsSection } from "./xds-settings.ts";
 
-const DOMAIN = "{ descriptors: [{ key: user, policy: api }] }";
-const QUOTA = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
+const DOMAIN_EXAMPLE = "{ descriptors: [{ key: user, policy: api }] }";
+const QUOTA_EXAMPLE = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
 
 const ruleEntries = {
   ...matchEntries,
@@ -71,21 +73,34 @@ const descriptors = optional(
 
 const rules: Schema<readonly DescriptorRule[]> = ruleList(
   refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report, isWrong) => {
-    const { value, policy, shared, ipv6Prefix, replaces } = rule;
-    if (replaces?.includes(policy!))
+    if (rule.policy !== undefined && rule.replaces?.includes(rule.policy)) {
       report({ path: ["replaces"], wrong: "must not have the policy of its own rule" });
-    const isExact = Boolean(value) && !value!.includes("*");
-    const wrong = "has no effect on a rule with a single count: leave it out";
-    if (isExact && shared !== undefined) report({ path: ["shared"], wrong });
-    else if (ipv6Prefix && (isExact || shared !== undefined))
-      report({ path: ["ipv6Prefix"], wrong });
-    if (policy !== undefined || isWrong(["policy"])) return;
-    for (const option of ["alternative", "plan", "unit"] as const) {
-      if (rule[option])
-        report({ path: [option], wrong: "has no effect on a rule without a policy: leave it out" });
     }
+    checkValueOptions(rule, report);
+    // An invalid policy is missing from the rule too, but it has been reported already.
+    if (rule.policy === undefined && !isWrong(["policy"])) rejectPolicyOptions(rule, report);
   }),
 );
+
+/** `shared` and `ipv6Prefix` make sense only if the rule would count several values separately. */
+function checkValueOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
+  const { value, shared, ipv6Prefix } = rule;
+  const isExact = value !== undefined && value !== "" && !value.includes("*");
+  const wrong = "has no effect on a rule with a single count: leave it out";
+
+  if (isExact && shared !== undefined) {
+    report({ path: ["shared"], wrong });
+  } else if (ipv6Prefix && (isExact || shared !== undefined)) {
+    report({ path: ["ipv6Prefix"], wrong });
+  }
+}
+
+function rejectPolicyOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
+  const wrong = "has no effect on a rule without a policy: leave it out";
+  for (const option of ["alternative", "plan", "unit"] as const) {
+    if (rule[option]) report({ path: [option], wrong });
+  }
+}
 
 const domain = section(
   {
@@ -109,7 +124,7 @@ const domain = section(
       description: "`true`: a denied request still takes each cost that Envoy names, in full",
     }),
   },
-  DOMAIN,
+  DOMAIN_EXAMPLE,
 );
 
 const quota = section(
@@ -124,13 +139,13 @@ const quota = section(
       otherwise: 'all buckets have the key "all"',
     }),
   },
-  QUOTA,
+  QUOTA_EXAMPLE,
 );
 
 const { timeout, onStoreFailure, shadow, nearLimit } = policyEntries;
 
 const entries = {
-  domains: optional(named(text(), domain, `{ edge: ${DOMAIN} }`), {
+  domains: optional(named(text(), domain, `{ edge: ${DOMAIN_EXAMPLE} }`), {
     default: {},
     description: "[rules that map Envoy's descriptors](envoy.md#rules) to policies and keys",
   }),
@@ -147,7 +162,7 @@ const entries = {
       description: "`timeout`, `onStoreFailure`, `shadow` and `nearLimit` for the policies of both",
     },
   ),
-  quotas: optional(list(quota, `a list of rules such as [${QUOTA}]`), {
+  quotas: optional(list(quota, `a list of rules such as [${QUOTA_EXAMPLE}]`), {
     description:
       "[rules for Envoy's quota filter](envoy-quota.md#rules): a shared limit without a call per request",
   }),
@@ -159,6 +174,6 @@ export const envoySchema = {
 
 export type Domain = OutputOf<typeof domain>;
 export type QuotaRule = OutputOf<typeof quota>;
-/** The load replaces `files` by their policies and domains. */
+/** Once the configuration is loaded, `files` is gone: completeEnvoy() has added their policies and domains. */
 export type EnvoySection = SectionOf<typeof entries>;
 export type EnvoySettings = SectionOf<typeof envoySchema>;

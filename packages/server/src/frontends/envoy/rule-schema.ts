@@ -14,7 +14,7 @@ import {
 
 export const RULE_EXAMPLE = "{ key: user }";
 
-/** The entries that match an entry of a descriptor. */
+/** The settings with which a rule matches one entry of a descriptor. */
 export const matchEntries = {
   key: described(text("a name such as user", /./), "the key of the entry"),
   value: optional(text(), {
@@ -28,41 +28,52 @@ interface Match {
   readonly value?: string;
 }
 
-/** Accepts the words of YAML 1.1 too, such as yes and off. */
+/** A boolean that accepts the words of YAML 1.1 too, such as yes and off. */
 export const looseFlag = checked(
   (field, value) => {
     const word = typeof value === "object" ? "" : String(value);
-    if (/^(true|yes|y|on|false|no|n|off)$/i.test(word)) return /^(t|y|on)/i.test(word);
+    if (/^(true|yes|y|on)$/i.test(word)) return true;
+    if (/^(false|no|n|off)$/i.test(word)) return false;
     throw optionError(field, "true or false", value);
   },
   { type: ["boolean", "string"] },
 );
 
-export function idOf({ key, value = "" }: Match): string {
+/** Rules on the same level must have different ids. */
+export function ruleIdOf({ key, value = "" }: Match): string {
   return JSON.stringify([key, value]);
 }
 
-/** Reports each rule whose key and value are in `seen`, and adds those of the others. */
+/**
+ * Reports each rule that has the key and value of an earlier one.
+ * @param earlierIds the ids of rules that other files have on this level.
+ */
 export function reportRepeats(
   rules: readonly Match[],
   report: ReportProblem,
-  seen = new Set<string>(),
-) {
-  for (const [index, id] of rules.map(idOf).entries()) {
-    if (seen.has(id))
+  earlierIds: Iterable<string> = [],
+): void {
+  const seen = new Set(earlierIds);
+  for (const [index, id] of rules.map(ruleIdOf).entries()) {
+    if (seen.has(id)) {
       report({
         path: [index],
         wrong: "has the same key and value as an earlier rule: merge the two",
       });
+    }
     seen.add(id);
   }
 }
 
-/** A list of rules that differ in their key or value. An empty value counts as left out. */
+/** A list of rules that differ in their key or value. */
 export function ruleList<Rule extends Match>(rule: Schema<Rule>): Schema<readonly Rule[]> {
-  const rules = list(rule, `a list such as [${RULE_EXAMPLE}]`);
-  return convert(rules, (all, report) => {
-    reportRepeats(all, report);
-    return all.map(({ value, ...rest }) => (value ? { ...rest, value } : rest) as Rule);
+  return convert(list(rule, `a list such as [${RULE_EXAMPLE}]`), (rules, report) => {
+    reportRepeats(rules, report);
+    return rules.map(withoutEmptyValue);
   });
+}
+
+/** As in envoyproxy/ratelimit, an empty value counts as left out. */
+function withoutEmptyValue<Rule extends Match>({ value, ...rest }: Rule): Rule {
+  return (value ? { ...rest, value } : rest) as Rule;
 }

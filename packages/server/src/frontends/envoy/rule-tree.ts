@@ -1,24 +1,29 @@
-// Finds the rule of a descriptor, as envoyproxy/ratelimit does. For each entry it takes the rule with the exact value,
-// or else the first pattern that matches, or else the rule without a value. It never goes back to an earlier entry.
+// Finds the rule of a descriptor, as envoyproxy/ratelimit does. A descriptor is a list of entries, each a key with a
+// value, and each entry leads one level down the tree of rules. On each level the rule with the exact value wins, then
+// the first pattern that matches, then the rule without a value. There is no backtracking.
 
 import { addressKey } from "tidegate/internal/options";
 import { buildDescriptorKey, toBytes } from "./descriptor-key.ts";
-import type { DescriptorRule } from "./envoy-settings.ts";
+import type { DescriptorRule, Domain } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";
 
-/** The rules for one entry, by its key. */
-export type RuleTree = ReadonlyMap<string, Branches>;
+export interface IndexedDomain extends Domain {
+  readonly tree: RuleTree;
+}
+
+/** One level of rules, by the key of the entry. */
+type RuleTree = ReadonlyMap<string, Branches>;
 
 interface Branches {
-  readonly exact: ReadonlyMap<string, Branch>;
-  /** The rule without a value is the last. */
+  readonly byExactValue: ReadonlyMap<string, Branch>;
+  /** In the order of the configuration, except that the rule without a value is last. */
   readonly patterns: readonly Branch[];
 }
 
 interface Branch {
   readonly rule: DescriptorRule;
-  /** The value, split at each "*". */
-  readonly parts: readonly string[];
+  /** The rule's value, split at each "*". An exact value has one literal. */
+  readonly literals: readonly string[];
   readonly next: RuleTree;
 }
 
@@ -26,25 +31,31 @@ const NO_RULES: RuleTree = new Map();
 
 export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   const tree = new Map<string, Branches>();
-  for (const [key, keyRules] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
-    const branches = keyRules
-      .sort((a, b) => Number(a.value === undefined) - Number(b.value === undefined))
-      .map((rule) => ({
-        rule,
-        parts: toBytes(rule.value ?? "*").split("*"),
-        next: rule.descriptors ? createRuleTree(rule.descriptors) : NO_RULES,
-      }));
-    const exact = branches.filter(({ parts }) => parts.length === 1);
-    tree.set(key, {
-      exact: new Map(exact.map((branch) => [branch.parts[0]!, branch])),
-      patterns: branches.filter(({ parts }) => parts.length > 1),
-    });
+  for (const [key, rulesOfKey] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
+    tree.set(key, createBranches(rulesOfKey));
   }
   return tree;
 }
 
+function createBranches(rules: readonly DescriptorRule[]): Branches {
+  const byExactValue = new Map<string, Branch>();
+  const patterns: Branch[] = [];
+  const catchAlls: Branch[] = [];
+
+  for (const rule of rules) {
+    const value = toBytes(rule.value ?? "*");
+    const next = rule.descriptors ? createRuleTree(rule.descriptors) : NO_RULES;
+    const branch = { rule, literals: value.split("*"), next };
+
+    if (rule.value === undefined) catchAlls.push(branch);
+    else if (value.includes("*")) patterns.push(branch);
+    else byExactValue.set(value, branch);
+  }
+  return { byExactValue, patterns: [...patterns, ...catchAlls] };
+}
+
 /**
- * Returns the rule of the last entry, and a key of the values that no rule fixes. Undefined without a match.
+ * Returns the rule of the last entry, and the key for the limiter; undefined if an entry has no rule.
  * @param trail receives the rule of each entry.
  */
 export function findRule(
@@ -52,49 +63,75 @@ export function findRule(
   entries: readonly DescriptorEntry[],
   trail?: DescriptorRule[],
 ): { readonly rule: DescriptorRule; readonly key: string } | undefined {
-  const values: string[] = [];
-  let branch: Branch | undefined;
-  for (const { key, value } of entries) {
-    const branches: Branches | undefined = (branch?.next ?? tree).get(key);
-    branch = branches && findBranch(branches, value);
+  const keyValues: string[] = [];
+  let level = tree;
+  let rule: DescriptorRule | undefined;
+
+  for (const entry of entries) {
+    const branch = findBranch(level, entry);
     if (branch === undefined) return undefined;
-    trail?.push(branch.rule);
-    const { shared, ipv6Prefix } = branch.rule;
-    if (branch.parts.length === 1 || shared === true) continue;
-    values.push(ipv6Prefix === undefined ? value : (addressKey(value, ipv6Prefix) ?? value));
+    rule = branch.rule;
+    level = branch.next;
+    trail?.push(rule);
+
+    // A value is part of the key only if the rule counts several values separately.
+    const isExact = branch.literals.length === 1;
+    if (!isExact && !rule.shared) keyValues.push(normalizeValue(entry.value, rule));
   }
-  return branch && { rule: branch.rule, key: buildDescriptorKey(values) };
+  return rule === undefined ? undefined : { rule, key: buildDescriptorKey(keyValues) };
 }
 
-/** Returns the rules of the entries before the first one without a rule, and whether some rule has that one's key. */
-export function findMismatch(tree: RuleTree, entries: readonly DescriptorEntry[]) {
+interface Mismatch {
+  /** The rules of the entries before the first one without a rule. */
+  readonly matched: readonly DescriptorRule[];
+  /** Whether there are rules for that entry's key, though not for its value. */
+  readonly isKeyKnown: boolean;
+}
+
+/** Explains why findRule() has found nothing. */
+export function findMismatch(tree: RuleTree, entries: readonly DescriptorEntry[]): Mismatch {
   const matched: DescriptorRule[] = [];
-  let rules = tree;
-  for (const { key, value } of entries) {
-    const branch = rules.has(key) && findBranch(rules.get(key)!, value);
-    if (!branch) return { matched, hasKey: rules.has(key) };
+  let level = tree;
+
+  for (const entry of entries) {
+    const branch = findBranch(level, entry);
+    if (branch === undefined) return { matched, isKeyKnown: level.has(entry.key) };
     matched.push(branch.rule);
-    rules = branch.next;
+    level = branch.next;
   }
-  return { matched, hasKey: false };
+  return { matched, isKeyKnown: false };
 }
 
-function findBranch({ exact, patterns }: Branches, value: string): Branch | undefined {
-  const found = exact.size > 0 ? exact.get(value) : undefined;
-  if (found !== undefined) return found;
-  for (const pattern of patterns)
-    if (pattern.rule.value === undefined || matches(pattern.parts, value)) return pattern;
+function findBranch(level: RuleTree, { key, value }: DescriptorEntry): Branch | undefined {
+  const branches = level.get(key);
+  if (branches === undefined) return undefined;
+
+  // Most levels have no exact values, and then the value need not be hashed.
+  const exact = branches.byExactValue.size > 0 ? branches.byExactValue.get(value) : undefined;
+  if (exact !== undefined) return exact;
+
+  for (const branch of branches.patterns) {
+    if (branch.rule.value === undefined || matchesPattern(branch.literals, value)) return branch;
+  }
   return undefined;
 }
 
-/** No regular expression: with several "*", a long value could make it backtrack for minutes. */
-function matches(parts: readonly string[], value: string): boolean {
-  if (!value.startsWith(parts[0]!)) return false;
+/** Uses no regular expression: with several "*", a long value could make one backtrack for minutes. */
+function matchesPattern(literals: readonly string[], value: string): boolean {
   let position = 0;
-  for (let index = 0; index < parts.length - 1; index += 1) {
-    const found = value.indexOf(parts[index]!, position);
-    if (found === -1) return false;
-    position = found + parts[index]!.length;
+  for (let index = 0; index < literals.length - 1; index += 1) {
+    const literal = literals[index]!;
+    if (index === 0 && !value.startsWith(literal)) return false;
+
+    const start = value.indexOf(literal, position);
+    if (start === -1) return false;
+    position = start + literal.length;
   }
-  return value.slice(position).endsWith(parts.at(-1)!);
+  return value.slice(position).endsWith(literals.at(-1)!);
+}
+
+/** With `ipv6Prefix`, all addresses of an IPv6 network count as one client. */
+function normalizeValue(value: string, { ipv6Prefix }: DescriptorRule): string {
+  if (ipv6Prefix === undefined) return value;
+  return addressKey(value, ipv6Prefix) ?? value;
 }

@@ -1,63 +1,82 @@
-// Names the descriptors that match no rule, since their requests pass without a limit. Values may be secret or
-// personal, so only keys are shown.
+// Reports the descriptors that match no rule, since their requests pass without a limit. A descriptor is a list of
+// keys with values. Values may be secret or personal, so only keys are shown.
 
 import { nearest, show } from "tidegate/internal/options";
 import type { FrontendContext } from "../frontend.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
-import type { IndexedDomain } from "./descriptor-calls.ts";
 import type { DescriptorEntry } from "./read-request.ts";
-import { findMismatch } from "./rule-tree.ts";
+import { findMismatch, type IndexedDomain } from "./rule-tree.ts";
 
-/** Callers may choose keys. So a period names only this many descriptors with a wrong key, and as many others. */
-const MAX_NAMED = 5;
+/** Clients may choose the keys, so the number of messages of each kind in a period is bounded, as is their size. */
+const MAX_MESSAGES = 5;
 const PERIOD_MS = 600_000;
 const MAX_KEYS = 8;
 const MAX_KEY_LENGTH = 64;
 
-export function createUnmatchedReport({ timers, logger, node }: FrontendContext) {
+export class UnmatchedReport {
+  readonly #context: FrontendContext;
   /** The messages of this period, by domain and keys. */
-  const [ofKeys, ofValues] = [new Map<string, string>(), new Map<string, string>()];
-  let endMs = 0;
-  return (name: string, domain: IndexedDomain, entries: readonly DescriptorEntry[]): void => {
-    if (timers.now() >= endMs) {
-      for (const messages of [ofKeys, ofValues]) messages.clear();
-      endMs = timers.now() + PERIOD_MS;
-    }
-    const { matched, hasKey } = findMismatch(domain.tree, entries);
+  readonly #unknownKeyMessages = new Map<string, string>();
+  readonly #unknownValueMessages = new Map<string, string>();
+  #periodEndMs = 0;
+
+  constructor(context: FrontendContext) {
+    this.#context = context;
+  }
+
+  add(domainName: string, domain: IndexedDomain, entries: readonly DescriptorEntry[]): void {
+    const { logger, node } = this.#context;
+    this.#startPeriodIfDue();
+
+    const { matched, isKeyKnown } = findMismatch(domain.tree, entries);
     const keys = entries.slice(0, MAX_KEYS).map(({ key }) => key.slice(0, MAX_KEY_LENGTH));
-    const shape = `${name} ${keys}`;
-    const messages = hasKey ? ofValues : ofKeys;
-    if (!messages.has(shape)) {
-      if (messages.size >= MAX_NAMED) return;
-      const sent = `a descriptor with the keys ${list(keys)} matches no rule of the domain ${show(name)}`;
-      messages.set(
-        shape,
-        `${sent}, so it has no limit; ${describeNearest(domain, matched, keys[matched.length] ?? "")}`,
-      );
-      // Rules for only some values are common, so this is no problem for the dashboard.
-      if (hasKey) logger.info({}, messages.get(shape)!);
+    const id = `${domainName} ${keys}`;
+    const messages = isKeyKnown ? this.#unknownValueMessages : this.#unknownKeyMessages;
+
+    let message = messages.get(id);
+    if (message === undefined) {
+      if (messages.size >= MAX_MESSAGES) return;
+      message =
+        `a descriptor with the keys ${formatKeys(keys)} matches no rule of the domain ${show(domainName)}, ` +
+        `so it has no limit; ${describeNearestRule(domain, matched, keys[matched.length] ?? "")}`;
+      messages.set(id, message);
+      // Rules for only some values are common, so an unknown value gets just one line in the log.
+      if (isKeyKnown) logger.info({}, message);
     }
-    if (!hasKey) node.control.problems.recur("envoy", shape, messages.get(shape)!);
-  };
+
+    // An unknown key is probably a mistake. The dashboard shows it for as long as it recurs.
+    if (!isKeyKnown) node.control.problems.recur("envoy", id, message);
+  }
+
+  #startPeriodIfDue(): void {
+    const { timers } = this.#context;
+    if (timers.now() < this.#periodEndMs) return;
+
+    this.#unknownKeyMessages.clear();
+    this.#unknownValueMessages.clear();
+    this.#periodEndMs = timers.now() + PERIOD_MS;
+  }
 }
 
-/** @param matched the rules of the entries before the one with this key. */
-function describeNearest(
+/** @param matched the rules of the entries before the one with `unmatchedKey`. */
+function describeNearestRule(
   domain: IndexedDomain,
   matched: readonly DescriptorRule[],
-  key: string,
+  unmatchedKey: string,
 ): string {
-  const { descriptors = [] } = matched.at(-1) ?? domain;
-  const candidates = [...new Set(descriptors.map((rule) => rule.key))];
-  if (candidates.includes(key)) return `the rules for ${show(key)} are for other values`;
-  const keys = [
-    ...matched.map((rule) => rule.key),
-    nearest(key, candidates) ?? candidates[0] ?? [],
-  ].flat();
-  const remedy = "correct the keys, or add a rule without a limit";
-  return keys.length === 0
-    ? "the domain has no rules"
-    : `the nearest rule has the keys ${list(keys)}: ${remedy}`;
+  const { descriptors: nextRules = [] } = matched.at(-1) ?? domain;
+  const nextKeys = [...new Set(nextRules.map((rule) => rule.key))];
+  if (nextKeys.includes(unmatchedKey))
+    return `the rules for ${show(unmatchedKey)} are for other values`;
+
+  const keys = matched.map((rule) => rule.key);
+  const suggestion = nearest(unmatchedKey, nextKeys) ?? nextKeys[0];
+  if (suggestion !== undefined) keys.push(suggestion);
+
+  if (keys.length === 0) return "the domain has no rules";
+  return `the nearest rule has the keys ${formatKeys(keys)}: correct the keys, or add a rule without a limit`;
 }
 
-const list = (keys: readonly string[]) => `[${keys.map((key) => show(key)).join(", ")}]`;
+function formatKeys(keys: readonly string[]): string {
+  return `[${keys.map((key) => show(key)).join(", ")}]`;
+}

@@ -48,7 +48,11 @@ function validateUrl(field: string, value: unknown): string {
 export function checkXds(xds: XdsSettings, loading: Loading): void {
   loading.requireWith("envoy.xds.cert", "envoy.xds.key");
   loading.requireWith("envoy.xds.key", "envoy.xds.cert");
-  for (const name of xds.url?.startsWith("http:") ? TLS_SETTINGS : [])
-    if (xds[name] !== undefined)
-      loading.report(`envoy.xds.${name}`, { wrong: "needs a url with https://", atKey: true });
+
+  // An invalid url has been reported already, and is missing here.
+  if (!xds.url?.startsWith("http:")) return;
+  for (const name of TLS_SETTINGS) {
+    if (xds[name] === undefined) continue;
+    loading.report(`envoy.xds.${name}`, { wrong: "needs a url with https://", atKey: true });
+  }
 }

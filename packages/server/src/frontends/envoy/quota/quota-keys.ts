@@ -1,52 +1,93 @@
-// Finds the limit of a key in the policies that are in force. Blocks are in the store, and a quota cannot wait for it.
-// So each key peeks in the background, and uses the last answer.
+// Tells the quota service the current limit of a key.
+//
+// Limits come from the policies in force, but a key's block is in the store, and a quota cannot wait for the store. So
+// each key peeks in the background, and uses the result of its last peek.
 
 import { hash } from "node:crypto";
 import type { CompiledPolicy } from "tidegate/internal/options";
 import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-envoy-quota";
 import type { FrontendContext } from "../../frontend.ts";
 
-/** Returns a function that creates the key for the node `nodeName`. */
-export function createQuotaKeys(
-  { node, timers, limiter }: FrontendContext,
-  nodeName: string,
-): (policy: string, key: string) => QuotaKey {
-  const { policies } = node.control;
-  const { region = "" } = node.configuration;
-  const buckets = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
-  const nowUs = () => 1_000 * node.sharedClock.nowMs();
-  const limitOf = (policy: string, key: string) => {
-    const compiled = policies.byName.get(policy)?.compiled;
-    if (compiled === undefined) return UNLIMITED;
-    if (!buckets.has(compiled)) buckets.set(compiled, quotaLimits(compiled));
-    // Only overrides need the time.
-    return buckets.get(compiled)!(key, compiled.overrides.size > 0 ? nowUs() : 0);
-  };
-  let peeksThisSecond = 0;
-  let secondEndsMs = 0;
-  return (policy, key) => {
-    const live = policies.byName.get(policy);
-    // Nodes share the quota of equal ids, so a limit for one node or region has that name in its id.
-    const scope = live?.coordination === "local" ? nodeName : live?.definition.regions && region;
-    const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
-    let nextPeekMs = 0;
-    let blockedUntilMs = 0;
-    const peek = async () => {
-      const nowMs = timers.now();
-      if (nowMs >= secondEndsMs) {
-        peeksThisSecond = 0;
-        secondEndsMs = nowMs + 1_000;
-      }
-      // Each earlier peek in this second postpones the next by a millisecond, so that many keys do not flood the store.
-      nextPeekMs = nowMs + peeksThisSecond++;
-      // Only a blocked key is denied a cost of 0.
-      const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
-      blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
-    };
+const ID_LENGTH = 20;
+
+/** What the background peeks have found out about one key. */
+interface BlockWatch {
+  readonly policy: string;
+  readonly key: string;
+  nextPeekMs: number;
+  blockedUntilMs: number;
+}
+
+export class QuotaKeys {
+  readonly #context: FrontendContext;
+  readonly #nodeName: string;
+  readonly #region: string;
+  readonly #limitsByPolicy = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
+  #peeksThisSecond = 0;
+  #secondEndsMs = 0;
+
+  constructor(context: FrontendContext, nodeName: string) {
+    this.#context = context;
+    this.#nodeName = nodeName;
+    this.#region = context.node.configuration.region ?? "";
+  }
+
+  create(policy: string, key: string): QuotaKey {
+    const identity = JSON.stringify([this.#scopeOf(policy), policy, key]);
+    const id = hash("sha256", identity, "base64url").slice(0, ID_LENGTH);
+
+    const { timers } = this.#context;
+    const watch: BlockWatch = { policy, key, nextPeekMs: 0, blockedUntilMs: 0 };
     const limit = () => {
-      if (timers.now() >= nextPeekMs) void peek();
-      return timers.now() < blockedUntilMs ? BLOCKED : limitOf(policy, key);
+      if (timers.now() >= watch.nextPeekMs) this.#peekInBackground(watch);
+      return timers.now() < watch.blockedUntilMs ? BLOCKED : this.#findLimit(policy, key);
     };
     return { id, limit };
-  };
+  }
+
+  /** Nodes share the quota of equal ids. So a limit for one node or one region has that name in its id. */
+  #scopeOf(policyName: string): string | undefined {
+    const policy = this.#context.node.control.policies.byName.get(policyName);
+    if (policy?.coordination === "local") return this.#nodeName;
+    return policy?.definition.regions ? this.#region : undefined;
+  }
+
+  #findLimit(policy: string, key: string) {
+    const { control, sharedClock } = this.#context.node;
+    const compiled = control.policies.byName.get(policy)?.compiled;
+    if (compiled === undefined) return UNLIMITED;
+
+    let limitOf = this.#limitsByPolicy.get(compiled);
+    if (limitOf === undefined) {
+      limitOf = quotaLimits(compiled);
+      this.#limitsByPolicy.set(compiled, limitOf);
+    }
+
+    // Only overrides expire, so a policy without them need not read the clock.
+    const nowUs = compiled.overrides.size > 0 ? 1_000 * sharedClock.nowMs() : 0;
+    return limitOf(key, nowUs);
+  }
+
+  /** Never rejects. If the peek fails, the key counts as not blocked. */
+  async #peekInBackground(watch: BlockWatch): Promise<void> {
+    const { limiter, timers } = this.#context;
+    const { policy, key } = watch;
+    watch.nextPeekMs = this.#scheduleNextPeek(timers.now());
+
+    // Only a blocked key is denied a cost of 0.
+    const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
+    const isBlocked = status !== undefined && !status.allowed;
+    watch.blockedUntilMs = isBlocked ? timers.now() + (status.retryAfterMs ?? 0) : 0;
+  }
+
+  /** Each earlier peek in this second postpones the next by a millisecond, so that many keys do not flood the store. */
+  #scheduleNextPeek(nowMs: number): number {
+    if (nowMs >= this.#secondEndsMs) {
+      this.#peeksThisSecond = 0;
+      this.#secondEndsMs = nowMs + 1_000;
+    }
+    const delayMs = this.#peeksThisSecond;
+    this.#peeksThisSecond += 1;
+    return nowMs + delayMs;
+  }
 }

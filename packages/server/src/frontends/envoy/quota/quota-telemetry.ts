@@ -8,40 +8,58 @@ import type { FrontendContext } from "../../frontend.ts";
 
 type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
 
-export class QuotaTelemetry {
-  readonly messages = { received: 0, sent: 0 };
-  readonly stop: () => void;
-  readonly #context: FrontendContext;
-  /** The policies that have a rule. */
-  policies: ReadonlySet<string> = new Set();
-  #overflows = 0;
+const POLL_MS = 1_000;
 
-  constructor(context: FrontendContext, node: () => QuotaNode | undefined) {
+export class QuotaTelemetry {
+  readonly #context: FrontendContext;
+  readonly #stopPolling: () => void;
+  readonly #messages = { received: 0, sent: 0 };
+  #policies: ReadonlySet<string> = new Set();
+  #overflowsAtLastPoll = 0;
+
+  /** @param currentNode returns undefined until the first Envoy has connected. */
+  constructor(context: FrontendContext, currentNode: () => QuotaNode | undefined) {
     this.#context = context;
-    this.stop = context.timers.every(1_000, () => this.#showProblems(node()));
-    context.metrics.add(() => this.#metrics(node()));
+    this.#stopPolling = context.timers.every(POLL_MS, () => this.#pollProblems(currentNode()));
+    context.metrics.add(() => this.#listMetrics(currentNode()));
   }
 
+  /** Sets the policies that have a quota rule. Without any, there are no metrics. */
+  setPolicies(names: readonly string[]): void {
+    this.#policies = new Set(names);
+  }
+
+  countMessage(direction: "received" | "sent"): void {
+    this.#messages[direction] += 1;
+  }
+
+  /** Shows a problem on the dashboard, for as long as it recurs. */
   problem(kind: ProblemKind, text: string): void {
     this.#context.node.control.problems.recur("quota", kind, text);
   }
 
-  #showProblems(node: QuotaNode | undefined): void {
-    const { failure, overflows = 0 } = node ?? {};
-    if (failure)
-      this.problem(
-        "log",
-        `cannot rebalance Envoy's quota shares between nodes: ${messageOf(failure.cause)}`,
-      );
-    if (overflows > this.#overflows)
-      this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
-    this.#overflows = overflows;
+  stop(): void {
+    this.#stopPolling();
   }
 
-  *#metrics(node: QuotaNode | undefined): Generator<Metric> {
-    if (this.policies.size === 0) return;
+  #pollProblems(node: QuotaNode | undefined): void {
+    if (node === undefined) return;
+
+    if (node.failure) {
+      const reason = messageOf(node.failure.cause);
+      this.problem("log", `cannot rebalance Envoy's quota shares between nodes: ${reason}`);
+    }
+    if (node.overflows > this.#overflowsAtLastPoll) {
+      this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
+    }
+    this.#overflowsAtLastPoll = node.overflows;
+  }
+
+  *#listMetrics(node: QuotaNode | undefined): Generator<Metric> {
+    if (this.#policies.size === 0) return;
+
     const series = [...this.#context.node.telemetry.series()].filter(
-      ([policy]) => policy === OTHER_POLICIES || this.policies.has(policy),
+      ([policy]) => policy === OTHER_POLICIES || this.#policies.has(policy),
     );
     yield {
       name: "rate_limiter_quota_requests_total",
@@ -53,7 +71,7 @@ export class QuotaTelemetry {
     yield {
       name: "rate_limiter_quota_messages_total",
       help: "Messages of the quota service: reports received, and assignments sent.",
-      samples: by("direction", this.messages),
+      samples: by("direction", this.#messages),
     };
     yield {
       name: "rate_limiter_quota_buckets",

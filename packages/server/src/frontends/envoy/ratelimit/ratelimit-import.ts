@@ -1,7 +1,6 @@
 // Converts files of envoyproxy/ratelimit. Each `rate_limit` becomes a policy with one fixed window, and each descriptor
 // a rule. docs/coming-from/envoy-ratelimit.md lists the differences.
 
-import { hash } from "node:crypto";
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
 import {
@@ -10,13 +9,13 @@ import {
   formatProblem,
   type Path,
   parse,
-  policyName,
   type SchemaProblem,
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { DescriptorRule, Domain } from "../envoy-settings.ts";
-import { idOf, reportRepeats } from "../rule-schema.ts";
+import { reportRepeats, ruleIdOf } from "../rule-schema.ts";
 import { windowOf } from "../units.ts";
+import { toValidName } from "./policy-names.ts";
 import {
   CENTURY_SECONDS,
   type RatelimitFile,
@@ -24,8 +23,15 @@ import {
   ratelimitFile,
 } from "./ratelimit-schema.ts";
 
-/** Keys that change no decision. Only `tidegate ratelimit` uses them. */
+/** Settings for metrics and metadata. They change no decision, and only `tidegate ratelimit` uses them. */
 const EXTRAS = ["detailed_metric", "value_to_metric", "metadata"] as const;
+
+const YAML_OPTIONS = {
+  requiredContent: "`domain`",
+  maxBytes: 8 * 2 ** 20,
+  maxValues: 500_000,
+  isLenient: () => true,
+};
 
 export interface ImportedLimits {
   readonly policies: ReadonlyMap<string, PolicyOptions>;
@@ -34,186 +40,219 @@ export interface ImportedLimits {
 }
 
 /** A domain while its files are read. */
-interface Draft {
+interface DomainDraft {
+  /** Their `replaces` has names of limits, which may be in a later file. finish() turns them into policies. */
   readonly rules: DescriptorRule[];
-  readonly seen: Set<string>;
-  /** Policies by the `name` of their limits. Until all files are read, `replaces` of a rule has such names. */
-  readonly named: Map<string, string[]>;
-  hasShadow?: true;
+  readonly topLevelIds: Set<string>;
+  readonly policiesByLimitName: Map<string, string[]>;
+  hasShadowRule: boolean;
 }
 
+/** The place of a rule in its domain. */
+interface Position {
+  /** The domain, and the keys and values down to the rule, such as "edge.path_/login.user". It names the policy. */
+  readonly label: string;
+  /** For warnings. Rules from xDS have no file. */
+  readonly file: YamlFile | undefined;
+  readonly path: Path;
+}
+
+/** A rule under construction. */
+type RuleDraft = { -readonly [Field in keyof DescriptorRule]: DescriptorRule[Field] };
+
+/** Collects files or domains, and merges those with the same domain. Call finish() once, after the last of them. */
 export class RatelimitImport {
-  readonly #drafts = new Map<string, Draft>();
+  readonly #drafts = new Map<string, DomainDraft>();
   readonly #policies = new Map<string, PolicyOptions>();
-  /** One warning for each key without effect. */
-  readonly #warnings = new Map<string, string>();
+  /** By the name of the setting. Only its first use gets a warning. */
+  readonly #extrasWarnings = new Map<string, string>();
   readonly #keepsExtras: boolean;
 
-  /** @param keepsExtras whether rules get their EXTRAS. If not, these give a warning. */
+  /** @param keepsExtras whether rules keep their EXTRAS. If not, these cause a warning. */
   constructor(keepsExtras: boolean) {
     this.#keepsExtras = keepsExtras;
   }
 
-  /** Adds a file, and returns its problems. Files with the same domain are merged. */
-  add(name: string, bytes: Uint8Array): FileProblem[] {
-    const options = {
-      requiredContent: "`domain`",
-      maxBytes: 8 * 2 ** 20,
-      maxValues: 500_000,
-      isLenient: () => true,
-    };
-    const file = new YamlFile(name, bytes, options);
+  /** Adds the valid rules of a file, and returns its problems. */
+  addFile(name: string, bytes: Uint8Array): FileProblem[] {
+    const file = new YamlFile(name, bytes, YAML_OPTIONS);
     if (file.data === undefined) return file.problems;
-    const { value, problems } = parse(ratelimitFile, file.data);
-    const found = [...file.problems, ...problems.map((problem) => file.locate(problem))];
-    if (value === undefined) return found;
-    if (found.length === 0) {
+
+    const parsed = parse(ratelimitFile, file.data);
+    const problems = [...file.problems, ...parsed.problems.map((problem) => file.locate(problem))];
+    if (parsed.value === undefined) return problems;
+
+    // The schema has found the repeats within this file. This finds those of an earlier file.
+    if (problems.length === 0) {
+      const { domain, descriptors } = parsed.value;
       const report = (problem: SchemaProblem) =>
-        found.push(file.locate(below(["descriptors"], problem)));
-      reportRepeats(value.descriptors, report, new Set(this.#drafts.get(value.domain)?.seen));
+        problems.push(file.locate(below(["descriptors"], problem)));
+      reportRepeats(descriptors, report, this.#drafts.get(domain)?.topLevelIds);
     }
-    this.addDomain(value, file);
-    return found;
+
+    this.addDomain(parsed.value, file);
+    return problems;
   }
 
-  /** Whether the domain has a first rule with this key and value. */
-  has(domain: string, rule: RatelimitRule): boolean {
-    return this.#drafts.get(domain)?.seen.has(idOf(rule)) === true;
-  }
-
-  /** Adds valid rules. Those of xDS have no file. */
+  /** Adds rules that have been validated. */
   addDomain({ domain, descriptors }: RatelimitFile, file?: YamlFile): void {
-    const draft: Draft = this.#drafts.get(domain) ?? {
-      rules: [],
-      seen: new Set(),
-      named: new Map(),
-    };
-    this.#drafts.set(domain, draft);
-    for (const rule of descriptors) draft.seen.add(idOf(rule));
-    const convert = (
-      rules: readonly RatelimitRule[],
-      above: string,
-      start: Path,
-    ): DescriptorRule[] =>
-      rules.map((rule, index) => {
-        const { key, value } = rule;
-        // Envoy Gateway repeats the name of a route as its value. A "*" in it is the host, and is sent as it is.
-        const shared = rule.share_threshold || (key === value && key.includes("*"));
-        const path = [...start, "descriptors", index];
-        const text = `${above}.${value ? `${key}_${value}` : key}`;
-        if (!this.#keepsExtras) this.#warnAbout(rule, path, file);
-        const extras = this.#keepsExtras && extrasOf(rule);
-        const limit = { ...this.#convertLimit(rule, text, draft), ...extras };
-        const descriptors = convert(rule.descriptors, text, path);
-        return { key, ...(value && { value }), ...limit, ...(shared && { shared }), descriptors };
-      });
-    for (const rule of convert(descriptors, domain, [])) draft.rules.push(rule);
+    let draft = this.#drafts.get(domain);
+    if (draft === undefined) {
+      draft = {
+        rules: [],
+        topLevelIds: new Set(),
+        policiesByLimitName: new Map(),
+        hasShadowRule: false,
+      };
+      this.#drafts.set(domain, draft);
+    }
+
+    for (const rule of descriptors) draft.topLevelIds.add(ruleIdOf(rule));
+    const root = { label: domain, file, path: [] };
+    for (const rule of this.#convertRules(descriptors, root, draft)) draft.rules.push(rule);
   }
 
-  finish(skipped: readonly string[] = []): ImportedLimits {
+  /** Whether the domain already has a top-level rule with this key and value. */
+  hasRule(domain: string, rule: RatelimitRule): boolean {
+    return this.#drafts.get(domain)?.topLevelIds.has(ruleIdOf(rule)) ?? false;
+  }
+
+  /** @param callerWarnings are appended to the warnings of the import. */
+  finish(callerWarnings: readonly string[]): ImportedLimits {
     const domains = new Map<string, Domain>();
-    for (const [name, { rules, named, hasShadow }] of this.#drafts) {
-      // Each override brings its own limit, so this one decides no request of Envoy.
-      const limits = [fixedWindow({ limit: 1, window: "1s" })];
+    const warnings = new Set(this.#extrasWarnings.values());
+
+    for (const [name, draft] of this.#drafts) {
+      const findPolicies = (limitName: string) => {
+        const policies = draft.policiesByLimitName.get(limitName);
+        if (policies !== undefined) return policies;
+        warnings.add(
+          `replaces has no effect: the domain ${show(name)} has no limit with the name ${show(limitName)}`,
+        );
+        return [];
+      };
+
+      // These settings give the domain the behaviour of envoyproxy/ratelimit.
       domains.set(name, {
-        overridePolicy: this.#addPolicy(`${name}-overrides`, { limits }),
-        ...(hasShadow && {
-          shadowOverridePolicy: this.#addPolicy(`${name}-shadow-overrides`, {
-            limits,
-            shadow: true,
-          }),
-        }),
+        ...this.#addOverridePolicies(name, draft),
         shareCounts: true,
         headers: false,
         chargeDenied: true,
-        descriptors: resolveNames(rules, (limit) => {
-          const warning = `replaces has no effect: the domain ${show(name)} has no limit with the name ${show(limit)}`;
-          if (!named.has(limit)) this.#warnings.set(warning, warning);
-          return named.get(limit) ?? [];
-        }),
+        descriptors: resolveReplaces(draft.rules, findPolicies),
       });
     }
-    return {
-      domains,
-      policies: this.#policies,
-      warnings: [...this.#warnings.values(), ...skipped],
-    };
+    return { domains, policies: this.#policies, warnings: [...warnings, ...callerWarnings] };
   }
 
-  #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile | undefined): void {
-    for (const key of EXTRAS) {
-      if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
-      const position = file?.findPosition([...path, key], true);
-      const message = `${key} has no effect: only \`tidegate ratelimit\` uses it`;
-      this.#warnings.set(key, formatProblem({ message, position }));
+  #convertRules(
+    rules: readonly RatelimitRule[],
+    parent: Position,
+    draft: DomainDraft,
+  ): DescriptorRule[] {
+    const converted: DescriptorRule[] = [];
+    for (const [index, rule] of rules.entries()) {
+      const name = rule.value ? `${rule.key}_${rule.value}` : rule.key;
+      const path = [...parent.path, "descriptors", index];
+      converted.push(
+        this.#convertRule(
+          rule,
+          { label: `${parent.label}.${name}`, file: parent.file, path },
+          draft,
+        ),
+      );
+    }
+    return converted;
+  }
+
+  #convertRule(source: RatelimitRule, position: Position, draft: DomainDraft): DescriptorRule {
+    const { key, value, rate_limit: limit } = source;
+    const rule: RuleDraft = value ? { key, value } : { key };
+
+    const policy = this.#addLimitPolicy(source, position.label, draft);
+    if (policy !== undefined) rule.policy = policy;
+    if (policy !== undefined && source.quota_mode) rule.alternative = true;
+    if (limit !== undefined) rule.replaces = limit.replaces.map(({ name }) => name);
+
+    const { detailed_metric: isDetailed, value_to_metric: showsValue, metadata } = source;
+    if (!this.#keepsExtras) this.#warnOfExtras(source, position);
+    else if (isDetailed || showsValue || metadata)
+      rule.original = { isDetailed, showsValue, metadata };
+
+    // Envoy Gateway repeats the name of a route as its value. A "*" in it is the host, and is sent as it is.
+    const isRouteName = key === value && key.includes("*");
+    if (source.share_threshold || isRouteName) rule.shared = true;
+
+    rule.descriptors = this.#convertRules(source.descriptors, position, draft);
+    return rule;
+  }
+
+  #warnOfExtras(rule: RatelimitRule, { file, path }: Position): void {
+    for (const setting of EXTRAS) {
+      if (!rule[setting] || this.#extrasWarnings.has(setting)) continue;
+
+      const position = file?.findPosition([...path, setting], true);
+      const message = `${setting} has no effect: only \`tidegate ratelimit\` uses it`;
+      this.#extrasWarnings.set(setting, formatProblem({ message, position }));
     }
   }
 
-  /** @param text the domain, and the keys and values of the rules down to this one. */
-  #convertLimit(rule: RatelimitRule, text: string, draft: Draft): Omit<DescriptorRule, "key"> {
-    if (rule.rate_limit === undefined) return {};
-    const { unit, requests_per_unit: limit, unit_multiplier: times, name } = rule.rate_limit;
-    const replaces = rule.rate_limit.replaces.map((other) => other.name);
-    if (!unit || times * unit.seconds > CENTURY_SECONDS) return { replaces };
-    const window = windowOf(unit, times);
-    const policy = this.#addPolicy(text, {
-      limits: [fixedWindow({ limit, window, ...(name && { name: validName(name) }) })],
-      ...(rule.shadow_mode && { shadow: true }),
-    });
-    if (rule.shadow_mode) draft.hasShadow = true;
-    if (name !== "") draft.named.set(name, [...(draft.named.get(name) ?? []), policy]);
-    return { policy, replaces, ...(rule.quota_mode && { alternative: true }) };
+  /** Adds a policy for the limit of a rule, and returns its name; undefined if the rule is unlimited. */
+  #addLimitPolicy(rule: RatelimitRule, label: string, draft: DomainDraft): string | undefined {
+    if (rule.rate_limit === undefined) return undefined;
+    const { unit, requests_per_unit: limit, unit_multiplier: multiplier, name } = rule.rate_limit;
+    // The schema has reported a window that is too long.
+    if (!unit || multiplier * unit.seconds > CENTURY_SECONDS) return undefined;
+
+    const window = windowOf(unit, multiplier);
+    const limits = [
+      fixedWindow(name ? { limit, window, name: toValidName(name) } : { limit, window }),
+    ];
+    const policy = this.#addPolicy(label, rule.shadow_mode ? { limits, shadow: true } : { limits });
+
+    if (rule.shadow_mode) draft.hasShadowRule = true;
+    if (name !== "") {
+      const namesakes = draft.policiesByLimitName.get(name) ?? [];
+      draft.policiesByLimitName.set(name, [...namesakes, policy]);
+    }
+    return policy;
   }
 
-  /** Returns the name of the new policy. Counts are stored under it, so it does not depend on the line. */
-  #addPolicy(text: string, options: PolicyOptions): string {
-    let name = validName(text);
-    for (let count = 2; this.#policies.has(name); count += 1) name = validName(`${text} ${count}`);
+  /** Adds the policies that count the limits which Envoy itself sends. */
+  #addOverridePolicies(domain: string, { hasShadowRule }: DomainDraft) {
+    // Each such request brings its own limit, so this one is only a placeholder.
+    const limits = [fixedWindow({ limit: 1, window: "1s" })];
+    const overridePolicy = this.#addPolicy(`${domain}-overrides`, { limits });
+    if (!hasShadowRule) return { overridePolicy };
+
+    const shadowOverridePolicy = this.#addPolicy(`${domain}-shadow-overrides`, {
+      limits,
+      shadow: true,
+    });
+    return { overridePolicy, shadowOverridePolicy };
+  }
+
+  /**
+   * Returns the name of the new policy. Counters are stored under it, so it must not depend on the line in the file.
+   */
+  #addPolicy(label: string, options: PolicyOptions): string {
+    let name = toValidName(label);
+    for (let number = 2; this.#policies.has(name); number += 1)
+      name = toValidName(`${label} ${number}`);
     this.#policies.set(name, options);
     return name;
   }
 }
 
-function extrasOf(rule: RatelimitRule): Pick<DescriptorRule, "original"> {
-  const { detailed_metric: isDetailed, value_to_metric: showsValue, metadata } = rule;
-  return isDetailed || showsValue || metadata
-    ? { original: { isDetailed, showsValue, metadata } }
-    : {};
-}
-
-/** Turns the names of limits in `replaces` into those of their policies. */
-function resolveNames(
+/** Turns the names of limits in `replaces` into those of their policies, and drops empty lists. */
+function resolveReplaces(
   rules: readonly DescriptorRule[],
-  policiesOf: (name: string) => string[],
+  findPolicies: (limitName: string) => string[],
 ): DescriptorRule[] {
-  return rules.map(({ replaces: names = [], descriptors = [], ...rule }) => {
-    const replaces = names.flatMap(policiesOf);
-    return {
-      ...rule,
-      ...(replaces.length > 0 && { replaces }),
-      ...(descriptors.length > 0 && { descriptors: resolveNames(descriptors, policiesOf) }),
-    };
+  return rules.map(({ replaces: limitNames = [], descriptors = [], ...rest }) => {
+    const rule: RuleDraft = rest;
+    const policies = limitNames.flatMap(findPolicies);
+    if (policies.length > 0) rule.replaces = policies;
+    if (descriptors.length > 0) rule.descriptors = resolveReplaces(descriptors, findPolicies);
+    return rule;
   });
-}
-
-/** Returns the text if it is a valid name. Otherwise its end, which tells the rules of a domain apart, and a hash. */
-function validName(text: string): string {
-  if (parse(policyName, text).value !== undefined) return text;
-  const words = text
-    .split(".")
-    .map(withoutRepeat)
-    .join(".")
-    // The long words of Envoy Gateway would push the route out: "rule/0/match/1", and those of a range of addresses.
-    .replace(/\brule[/-](\d+)[/-]match[/-](-?\d+)/g, "r$1m$2")
-    .replaceAll(".masked_remote_address_", ".net-")
-    .replace(/[^\w.-]+/g, "-");
-  const end = words.length > 55 ? words.slice(-55).replace(/^[^.-]{0,12}(?=[.-])/, "") : words;
-  const name = `${end}-${hash("sha256", text).slice(0, 8)}`;
-  return name.replace(/-(?=[.-])/g, "").replace(/^[_.-]+/, "");
-}
-
-/** Returns "a" for "a_a", the text of a rule whose value is its key. */
-function withoutRepeat(text: string): string {
-  const half = text.slice(0, text.length / 2);
-  return text === `${half}_${half}` ? half : text;
 }

@@ -1,4 +1,5 @@
-// The schema of a file of envoyproxy/ratelimit.
+// The schema of a configuration file of envoyproxy/ratelimit: a domain with a tree of rules, each with an optional
+// limit.
 
 import { show, validateNumber, validateWord } from "tidegate/internal/options";
 import {
@@ -22,12 +23,16 @@ import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "../rule-schema.
 import { MAX_UINT32, UNITS } from "../units.ts";
 
 const UNIT_NAMES = UNITS.map(({ name }) => name).reverse();
-export const CENTURY_SECONDS = 100 * UNITS[0].seconds;
+const [YEAR] = UNITS;
+/** The longest window of a limit. */
+export const CENTURY_SECONDS = 100 * YEAR.seconds;
 
-/** An empty unit counts as left out. */
+/** An empty unit counts as left out, and becomes null. */
 const unit = checkedText((field, value) => {
   const word = typeof value === "string" ? value.toLowerCase() : value;
-  const name = word === "" ? word : validateWord(field, word, UNIT_NAMES);
+  if (word === "") return null;
+
+  const name = validateWord(field, word, UNIT_NAMES);
   return UNITS.find((unit) => unit.name === name) ?? null;
 });
 
@@ -44,30 +49,39 @@ const limitEntries = {
 
 const rateLimit = refine(
   section(limitEntries, "{ unit: minute, requests_per_unit: 10 }"),
-  ({ unit, unit_multiplier: times, unlimited, name, replaces }, report) => {
-    if (unlimited === Boolean(unit))
+  ({ unit, unit_multiplier: multiplier, unlimited, name, replaces }, report) => {
+    const hasUnit = Boolean(unit);
+    if (hasUnit === unlimited) {
       report({
         path: [],
         wrong: "must have either a unit, such as unit: minute, or unlimited: true",
       });
+    }
+
     const max = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
-    attempt(() => validateNumber("unit_multiplier", times, { min: 1, max, whole: true }), report);
+    attempt(
+      () => validateNumber("unit_multiplier", multiplier, { min: 1, max, whole: true }),
+      report,
+    );
+
     const selfIndex = replaces.findIndex((other) => other.name === name);
-    if (selfIndex !== -1)
+    if (selfIndex !== -1) {
       report({
         path: ["replaces", selfIndex, "name"],
         expected: "the name of another limit",
         got: show(name),
       });
+    }
   },
 );
 
-/** Any value, without the spelling that YAML keeps of its numbers. */
-const plain: Schema<unknown> = checked((_, value) => {
-  const inner = (element: unknown) => parse(plain, element).value ?? null;
+/** Accepts any value. The YAML reader wraps numbers to keep their spelling, and parsing each element unwraps them. */
+const plainData: Schema<unknown> = checked((_, value) => {
   if (typeof value !== "object" || value === null) return value;
-  if (Array.isArray(value)) return value.map(inner);
-  return Object.fromEntries(Object.entries(value).map(([key, element]) => [key, inner(element)]));
+
+  const unwrap = (element: unknown) => parse(plainData, element).value ?? null;
+  if (Array.isArray(value)) return value.map(unwrap);
+  return Object.fromEntries(Object.entries(value).map(([key, element]) => [key, unwrap(element)]));
 }, {});
 
 const ruleEntries = {
@@ -78,7 +92,7 @@ const ruleEntries = {
   quota_mode: optional(looseFlag),
   detailed_metric: optional(looseFlag),
   value_to_metric: optional(looseFlag),
-  metadata: optional(named(text(), plain, "{ name: basic }")),
+  metadata: optional(named(text(), plainData, "{ name: basic }")),
 };
 
 export type RatelimitRule = SectionOf<typeof ruleEntries> & {
@@ -93,8 +107,9 @@ const descriptors = optional(
 const rules: Schema<readonly RatelimitRule[]> = ruleList(
   refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report) => {
     const { value = "" } = rule;
-    if (rule.share_threshold && !value.includes("*"))
+    if (rule.share_threshold && !value.includes("*")) {
       report({ path: ["share_threshold"], wrong: 'needs a value with "*"', got: show(value) });
+    }
   }),
 );
 

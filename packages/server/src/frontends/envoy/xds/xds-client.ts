@@ -1,5 +1,5 @@
 // Follows the limits of a control plane, by the state-of-the-world variant of xDS. Each response replaces all limits.
-// They stay while there is no stream.
+// The limits stay in force while the client reconnects.
 
 import { hash } from "node:crypto";
 import { addAbortListener } from "node:events";
@@ -14,36 +14,37 @@ import type { DiscoveryResponse } from "./xds-messages.ts";
 import { openXdsStream, type XdsStream } from "./xds-stream.ts";
 
 const FIRST_RETRY_MS = 250;
-const LAST_RETRY_MS = 5_000;
+const MAX_RETRY_MS = 5_000;
 /** The timeout of a connection, and the time after which a silent server is reported. */
 const SILENCE_MS = 5_000;
-/** go-control-plane sends a rejected configuration again at once. */
+/** go-control-plane resends a rejected configuration at once, so an immediate rejection would cause a busy loop. */
 const REJECTION_DELAY_MS = 2_000;
 const MAX_WARNINGS = 20;
 
 export interface XdsContext extends Pick<FrontendContext, "logger" | "node" | "timers"> {
-  /** See RatelimitImport. */
+  /** Whether rules keep their settings for metrics and metadata, which only `tidegate ratelimit` uses. */
   readonly keepsExtras: boolean;
-  /** They may be from another server. */
+  /** Whether any limits from xDS are in force, possibly from an earlier server. */
   hasLimits(): boolean;
-  /** Called when limits have arrived, or a failure is reported. */
-  tried(): void;
+  /** Lets the node become ready. Called after each attempt, successful or not. */
+  releaseReadiness(): void;
 }
 
-/** Puts limits in force, and returns warnings about them. It rejects if they change nothing. */
-export type ApplyLimits = (limits: ImportedLimits) => Promise<readonly string[]>;
+/** Puts limits in force, and returns warnings about them. If it rejects, nothing has changed. */
+type ApplyLimits = (limits: ImportedLimits) => Promise<readonly string[]>;
+
+interface StreamOutcome {
+  readonly hasAcceptedLimits: boolean;
+  readonly endReason: string;
+}
 
 export class XdsClient {
   readonly #context: XdsContext;
   readonly #xds: XdsSettings;
   readonly #signal: AbortSignal;
   readonly #apply: ApplyLimits;
-  /** About the limits in force. */
-  #warnings: readonly string[] = [];
-  /** The number of accepted responses. */
-  #accepted = 0;
-  /** Of the limits in force, see digestOf(). */
-  #digest: string | undefined;
+  /** The last response that this client has put in force. */
+  #applied: { readonly digest: string; readonly warnings: readonly string[] } | undefined;
 
   constructor(context: XdsContext, xds: XdsSettings, apply: ApplyLimits, signal: AbortSignal) {
     this.#context = context;
@@ -52,88 +53,123 @@ export class XdsClient {
     this.#signal = signal;
   }
 
-  /** Opens one stream after another, until the signal aborts. */
+  /** Opens one stream after another, with exponential backoff, until the signal aborts. */
   async run(): Promise<void> {
+    const { logger } = this.#context;
     const { url, nodeId } = this.#xds;
-    this.#context.logger.info({ url, nodeId }, "waiting for limits over xDS");
-    for (let waitMs = FIRST_RETRY_MS; !this.#signal.aborted; ) {
-      const accepted = this.#accepted;
-      // If a name has several addresses, the message is empty.
-      const reason = await this.#read().catch((error) => messageOf(error) || error.code);
+    logger.info({ url, nodeId }, "waiting for limits over xDS");
+
+    let retryMs = FIRST_RETRY_MS;
+    while (!this.#signal.aborted) {
+      const { hasAcceptedLimits, endReason } = await this.#followStream();
       if (this.#signal.aborted) return;
-      if (this.#accepted > accepted) {
-        this.#context.logger.info(
-          { reason },
-          "the xDS stream has ended; keeping the current limits",
-        );
-        waitMs = FIRST_RETRY_MS;
-      } else this.#report(`cannot get limits from ${url} (${reason.trim()})`);
-      await this.#wait(waitMs);
-      waitMs = Math.min(2 * waitMs, LAST_RETRY_MS);
+
+      if (hasAcceptedLimits) {
+        logger.info({ reason: endReason }, "the xDS stream has ended; keeping the current limits");
+        retryMs = FIRST_RETRY_MS;
+      } else {
+        this.#reportStatus(`cannot get limits from ${url} (${endReason.trim()})`);
+      }
+
+      await this.#wait(retryMs);
+      retryMs = Math.min(2 * retryMs, MAX_RETRY_MS);
     }
   }
 
-  /** Applies the responses of one stream, and rejects when it ends. */
-  async #read(): Promise<void> {
-    const stream = openXdsStream(this.#xds, this.#context.timers, this.#signal);
-    const cancelTimer = this.#context.timers.after(SILENCE_MS, () => this.#silent(stream));
+  /** Opens a stream, and acknowledges or rejects each response until the stream ends. */
+  async #followStream(): Promise<StreamOutcome> {
+    const { timers } = this.#context;
+    let stream: XdsStream;
     try {
-      // A server counts its versions anew after each start, so a new stream names none.
-      let version: string | undefined;
+      stream = openXdsStream(this.#xds, timers, this.#signal);
+    } catch (error) {
+      return { hasAcceptedLimits: false, endReason: describeError(error) };
+    }
+
+    const cancelSilenceTimer = timers.after(SILENCE_MS, () => this.#handleSilence(stream));
+    // A server counts its versions anew after each start, so a new stream names none.
+    let acceptedVersion: string | undefined;
+    let endReason = "";
+    try {
       stream.send({});
       for await (const response of stream.responses) {
-        cancelTimer();
-        const error = await this.#accept(response).then(() => "", messageOf);
-        if (error === "") version = response.version;
-        else {
-          this.#report(`version ${show(response.version)} of the limits is rejected (${error})`);
-          await this.#wait(REJECTION_DELAY_MS);
-        }
-        stream.send({ version, nonce: response.nonce, error });
+        cancelSilenceTimer();
+        const error = await this.#acceptOrReject(response);
+        if (error === undefined) acceptedVersion = response.version;
+        stream.send({ version: acceptedVersion, nonce: response.nonce, error });
       }
-    } finally {
-      cancelTimer();
-      stream.close();
+    } catch (error) {
+      endReason = describeError(error);
+    }
+
+    cancelSilenceTimer();
+    stream.close();
+    return { hasAcceptedLimits: acceptedVersion !== undefined, endReason };
+  }
+
+  #handleSilence(stream: XdsStream): void {
+    if (!stream.isConnected) {
+      stream.close(`no connection within ${SILENCE_MS} ms`);
+      return;
+    }
+
+    const { url, nodeId } = this.#xds;
+    const causes = "it has none yet, or the node id is wrong";
+    this.#reportStatus(`${url} has sent no limits for the node id ${show(nodeId)}: ${causes}`);
+  }
+
+  /** Returns the reason if the response is rejected. */
+  async #acceptOrReject(response: DiscoveryResponse): Promise<string | undefined> {
+    try {
+      // Envoy Gateway sends all limits again whenever the endpoints of any backend change.
+      const digest = digestOf(response);
+      if (digest !== this.#applied?.digest) {
+        this.#applied = { digest, warnings: await this.#putInForce(response) };
+      }
+      this.#reportStatus();
+      return undefined;
+    } catch (error) {
+      const reason = messageOf(error);
+      this.#reportStatus(`version ${show(response.version)} of the limits is rejected (${reason})`);
+      await this.#wait(REJECTION_DELAY_MS);
+      return reason;
     }
   }
 
-  #silent(stream: XdsStream): void {
-    const { url, nodeId } = this.#xds;
-    const causes = "it has none yet, or the node id is wrong";
-    if (!stream.isConnected) stream.close(`no connection within ${SILENCE_MS} ms`);
-    else this.#report(`${url} has sent no limits for the node id ${show(nodeId)}: ${causes}`);
-  }
-
-  /** Envoy Gateway sends all limits again whenever the endpoints of any backend change. */
-  async #accept(response: DiscoveryResponse): Promise<void> {
-    const digest = digestOf(response);
-    if (digest !== this.#digest) await this.#import(response);
-    this.#digest = digest;
-    this.#accepted += 1;
-    this.#report();
-  }
-
-  async #import(response: DiscoveryResponse): Promise<void> {
-    const { keepsExtras, timers } = this.#context;
+  /** Returns the warnings about the new limits. */
+  async #putInForce(response: DiscoveryResponse): Promise<string[]> {
+    const { keepsExtras, logger, timers } = this.#context;
     const limits = await inSlices(importResources(response, keepsExtras), timers);
     const warnings = [...limits.warnings, ...(await this.#apply(limits))];
-    const more = warnings.splice(MAX_WARNINGS).length;
-    this.#warnings = more > 0 ? [...warnings, `${more} more rules have problems`] : warnings;
+
     const sizes = { domains: limits.domains.size, policies: limits.policies.size };
-    this.#context.logger.info({ version: response.version, ...sizes }, "received limits over xDS");
+    logger.info({ version: response.version, ...sizes }, "received limits over xDS");
+
+    if (warnings.length <= MAX_WARNINGS) return warnings;
+    return [
+      ...warnings.slice(0, MAX_WARNINGS),
+      `${warnings.length - MAX_WARNINGS} more rules have problems`,
+    ];
   }
 
-  /** Shows the warnings, after a failure with its effect. */
-  #report(failure?: string): void {
+  /**
+   * Replaces the node's problems with xDS: the failure, if there is one, and the warnings about the limits in force.
+   */
+  #reportStatus(failure?: string): void {
     if (this.#signal.aborted) return;
-    const effect = this.#context.hasLimits()
-      ? "The last limits from xDS still apply, and may be stale"
-      : "No xDS limits are enforced";
-    const problems = failure ? [`${effect}: ${failure}`, ...this.#warnings] : this.#warnings;
+
+    const problems = [...(this.#applied?.warnings ?? [])];
+    if (failure !== undefined) {
+      const effect = this.#context.hasLimits()
+        ? "The last limits from xDS still apply, and may be stale"
+        : "No xDS limits are enforced";
+      problems.unshift(`${effect}: ${failure}`);
+    }
     this.#context.node.control.problems.set("xds", problems);
-    this.#context.tried();
+    this.#context.releaseReadiness();
   }
 
+  /** Resolves early if the signal aborts. */
   async #wait(ms: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const listener = addAbortListener(this.#signal, () => resolve());
@@ -142,7 +178,12 @@ export class XdsClient {
   }
 }
 
-/** Sorted, because go-control-plane sends the resources in any order. */
+/** If all addresses of a host fail, Node's error has a code but no message. */
+function describeError(error: unknown): string {
+  return messageOf(error) || String((error as NodeJS.ErrnoException).code);
+}
+
+/** Identifies the content of a response. It is sorted, because go-control-plane sends the resources in any order. */
 function digestOf({ resources }: DiscoveryResponse): string {
   const digests = resources.map(
     ({ type, value }) => `${type} ${hash("sha256", Buffer.from(value))}`,

@@ -1,12 +1,12 @@
-// Converts the resources of xDS to policies and domains. A control plane shows a rejection to nobody, so a rule that
-// cannot be used is skipped, and the others apply.
+// Converts the resources of xDS to policies and domains. Each resource is a domain with a tree of rules.
+// A rejection would hold back all rules, and control planes show it to nobody. So only the invalid rules are skipped.
 
 import { describeProblem, show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import type { Steps } from "tidegate-control/base";
 import { parse, type SchemaProblem } from "tidegate-schema";
 import { type ImportedLimits, RatelimitImport } from "../ratelimit/ratelimit-import.ts";
-import { ratelimitFile } from "../ratelimit/ratelimit-schema.ts";
+import { type RatelimitFile, ratelimitFile } from "../ratelimit/ratelimit-schema.ts";
 import {
   type DiscoveryResponse,
   decodeDomain,
@@ -15,65 +15,107 @@ import {
   type RuleData,
 } from "./xds-messages.ts";
 
-/** @throws Error if a resource is no configuration of a rate limit service. */
+type Skip = (reason: string) => void;
+
+/** @throws Error if a resource is not the configuration of a rate limit service. */
 export function* importResources(
   { resources }: DiscoveryResponse,
   keepsExtras: boolean,
 ): Steps<ImportedLimits> {
   const imported = new RatelimitImport(keepsExtras);
-  const skipped: string[] = [];
+  const warnings: string[] = [];
   let hasDomain = false;
+
   for (const { type, value } of resources) {
     if (type !== RESOURCE_TYPE) throw new Error(`a resource has the type ${show(type)}`);
+
     const { domain, descriptors } = decodeDomain(value);
-    const skip = (reason: string) =>
-      skipped.push(`a rule of the domain ${show(domain)} is skipped: ${reason}`);
     if (domain === "") {
-      skipped.push("a resource without a domain is skipped");
+      warnings.push("a resource without a domain is skipped");
       continue;
     }
     hasDomain = true;
+
+    // The domain exists even if it has no valid rule.
     imported.addDomain({ domain, descriptors: [] });
-    for (const bytes of descriptors) {
-      try {
-        const usable = removeInvalidRules({ domain, descriptors: [decodeRule(bytes)] }, skip);
-        const [rule] = usable.descriptors;
-        if (rule && imported.has(domain, rule)) skip(`${show(rule.key)} repeats an earlier rule`);
-        else imported.addDomain(usable);
-      } catch (error) {
-        skip(messageOf(error));
-      }
+    const skip: Skip = (reason) =>
+      warnings.push(`a rule of the domain ${show(domain)} is skipped: ${reason}`);
+    for (const encodedRule of descriptors) {
+      importRule(imported, domain, encodedRule, skip);
       yield;
     }
   }
+
   // A message of another kind can decode as an empty one. It must not lift all limits.
   if (resources.length > 0 && !hasDomain) throw new Error("no resource has a domain");
-  return imported.finish(skipped);
+  return imported.finish(warnings);
 }
 
-/** Removes each limit and each rule that has a problem. A wrong limit does not take the rules below it along. */
-function removeInvalidRules(data: RuleData & { domain: string }, skip: (reason: string) => void) {
+/** Adds a top-level rule, with the valid rules below it. */
+function importRule(
+  imported: RatelimitImport,
+  domain: string,
+  encodedRule: Uint8Array,
+  skip: Skip,
+): void {
+  try {
+    const valid = pruneUntilValid({ domain, descriptors: [decodeRule(encodedRule)] }, skip);
+    const [rule] = valid.descriptors;
+    if (rule && imported.hasRule(domain, rule)) skip(`${show(rule.key)} repeats an earlier rule`);
+    else imported.addDomain(valid);
+  } catch (error) {
+    skip(messageOf(error));
+  }
+}
+
+/**
+ * Removes each invalid rule from `root`. If only its limit is invalid, the rule stays, and so do the rules below it.
+ */
+function pruneUntilValid(root: RuleData & { domain: string }, skip: Skip): RatelimitFile {
   for (;;) {
-    const { value, problems } = parse(ratelimitFile, data);
-    if (problems.length === 0) return value!;
-    // The paths are valid only until the first rule is removed.
-    const wrong = problems.map((problem) => locate(data, problem));
-    for (const { parent, rule, keys, problem } of wrong) {
-      const path = problem.path.length > 0 ? problem.path : ["the rule"];
-      const reason = describeProblem({ ...problem, path });
+    const { value, problems } = parse(ratelimitFile, root);
+    if (value !== undefined && problems.length === 0) return value;
+
+    // Locate all problems first, because a removal shifts the indexes in their paths.
+    const located = problems.map((problem) => locateProblem(root, problem));
+    for (const { parent, rule, keys, problem } of located) {
+      const reason = describeProblem(problem);
       if (parent === undefined) throw new Error(reason);
       skip(`${keys.join(" > ")}: ${reason}`);
-      if (path[0] === "rate_limit") delete rule.rate_limit;
-      else parent.descriptors = parent.descriptors!.filter((other) => other !== rule);
+
+      if (problem.path[0] === "rate_limit") delete rule.rate_limit;
+      else parent.descriptors = (parent.descriptors ?? []).filter((sibling) => sibling !== rule);
     }
   }
 }
 
-/** Finds the rule of a problem. Its keys, and those of the rules above it, name the route. */
-function locate(data: RuleData, { path, ...problem }: SchemaProblem) {
-  const rules = [data];
-  for (; path[0] === "descriptors" && path.length > 1; path = path.slice(2))
-    rules.push(rules.at(-1)!.descriptors![path[1] as number]!);
-  const keys = rules.slice(1).map(({ key }) => key || '""');
-  return { parent: rules.at(-2), rule: rules.at(-1)!, keys, problem: { ...problem, path } };
+interface LocatedProblem {
+  readonly rule: RuleData;
+  /** Undefined if the problem is in the root. */
+  readonly parent: RuleData | undefined;
+  /** The keys of the rules from the top down to this one. For Envoy Gateway, they name the route. */
+  readonly keys: readonly string[];
+  /** With a path that starts at the rule. */
+  readonly problem: SchemaProblem;
+}
+
+/** Follows a path such as ["descriptors", 0, "descriptors", 2, "rate_limit"] down to its rule. */
+function locateProblem(root: RuleData, problem: SchemaProblem): LocatedProblem {
+  const keys: string[] = [];
+  let parent: RuleData | undefined;
+  let rule = root;
+  let { path } = problem;
+
+  while (path[0] === "descriptors" && path.length > 1) {
+    parent = rule;
+    rule = parent.descriptors![Number(path[1])]!;
+    keys.push(rule.key || '""');
+    path = path.slice(2);
+  }
+  return {
+    rule,
+    parent,
+    keys,
+    problem: { ...problem, path: path.length > 0 ? path : ["the rule"] },
+  };
 }

@@ -1,78 +1,101 @@
-// Keeps the limits of `envoy.xds` beside those of the file. The client is loaded only if that section is set.
+// Adds the limits of a control plane to those of the configuration file. It runs one XdsClient for the current
+// `envoy.xds`, and replaces the client if a reload changes that section. The client's code is loaded on demand.
 
 import { isDeepStrictEqual } from "node:util";
 import { show } from "tidegate/internal/options";
 import type { Amend, CommonSettings } from "../../frontend.ts";
 import { proxyProblems } from "../../proxy-policy.ts";
-import { withImported } from "../check-envoy.ts";
 import type { EnvoySettings } from "../envoy-settings.ts";
+import { withImported } from "../imported-limits.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
 import type { XdsSettings } from "../xds-settings.ts";
 import type { XdsContext } from "./xds-client.ts";
 
+type Settings = EnvoySettings & CommonSettings;
+type Context = Omit<XdsContext, "hasLimits">;
+
 export class XdsLimits {
-  readonly #context: Omit<XdsContext, "hasLimits">;
-  readonly #amend: Amend<EnvoySettings & CommonSettings>;
-  readonly #stopped = new AbortController();
-  #following = new AbortController();
-  #xds: XdsSettings | undefined;
+  readonly #context: Context;
+  readonly #amend: Amend<Settings>;
+  /** Aborted when the service stops. It also ends a client that a later reload starts. */
+  readonly #shutdown = new AbortController();
+  /** The current control plane, with the means to end its client. */
+  #source: { readonly xds: XdsSettings; readonly replaced: AbortController } | undefined;
   #hasLimits = false;
 
-  constructor(
-    context: Omit<XdsContext, "hasLimits">,
-    amend: Amend<EnvoySettings & CommonSettings>,
-  ) {
+  constructor(context: Context, amend: Amend<Settings>) {
     this.#context = context;
     this.#amend = amend;
   }
 
-  /** Whether there is a control plane, and it has not sent limits yet. */
+  /** Whether there is a control plane, and no limits have arrived yet. */
   get isWaiting(): boolean {
-    return this.#xds !== undefined && !this.#hasLimits;
+    return this.#source !== undefined && !this.#hasLimits;
   }
 
-  /** After a change of the settings, the last limits stay until the new server answers. */
+  /** Switches to a control plane, or to none. The last limits stay until a new server sends its own. */
   async follow(xds: XdsSettings | undefined): Promise<void> {
-    if (isDeepStrictEqual(xds, this.#xds)) return;
-    this.#following.abort();
-    this.#xds = xds;
-    this.#following = new AbortController();
+    if (isDeepStrictEqual(xds, this.#source?.xds)) return;
+
+    this.#source?.replaced.abort();
+    this.#source = xds === undefined ? undefined : { xds, replaced: new AbortController() };
     this.#context.node.control.problems.set("xds", []);
-    this.#hasLimits &&= xds !== undefined;
-    if (xds === undefined) this.#context.tried();
-    // Otherwise the old limits would return with the section.
-    if (xds === undefined) return this.#amend(() => ({}));
-    const signal = AbortSignal.any([this.#following.signal, this.#stopped.signal]);
-    const { XdsClient } = await import("./xds-client.ts");
-    const apply = async (limits: ImportedLimits) => (signal.aborted ? [] : this.#apply(limits));
-    const context = { ...this.#context, hasLimits: () => this.#hasLimits };
-    await new XdsClient(context, xds, apply, signal).run();
+    if (this.#source === undefined) return this.#dropLimits();
+
+    const signal = AbortSignal.any([this.#source.replaced.signal, this.#shutdown.signal]);
+    return this.#runClient(this.#source.xds, signal);
   }
 
   stop(): void {
-    this.#stopped.abort();
+    this.#shutdown.abort();
   }
 
+  /** Without this, the old limits would return if the section were added again. */
+  #dropLimits(): Promise<void> {
+    this.#hasLimits = false;
+    this.#context.releaseReadiness();
+    return this.#amend(() => ({}));
+  }
+
+  async #runClient(xds: XdsSettings, signal: AbortSignal): Promise<void> {
+    const { XdsClient } = await import("./xds-client.ts");
+    const context = { ...this.#context, hasLimits: () => this.#hasLimits };
+    const apply = async (limits: ImportedLimits) => (signal.aborted ? [] : this.#apply(limits));
+    await new XdsClient(context, xds, apply, signal).run();
+  }
+
+  /** Puts the limits in force, and returns warnings about their conflicts with the file. */
   async #apply(limits: ImportedLimits): Promise<string[]> {
     let warnings: string[] = [];
+    // The amendment runs now, and again after each reload, which may have removed `envoy.xds`.
     await this.#amend((file) => {
       if (file.envoy?.xds === undefined) return {};
-      warnings = Object.keys(file.envoy.domains)
-        .filter((name) => limits.domains.has(name))
-        .map(
-          (name) =>
-            `the domain ${show(name)} from xDS is skipped: the configuration file also defines it`,
-        );
-      for (const [name, options] of Object.entries(file.policies)) {
-        const uses = limits.policies.has(name) ? [{ path: [] }] : [];
-        for (const problem of proxyProblems({ name, options, coordination: "local" }, uses))
-          warnings.push(
-            `policies.${name} replaces a policy from xDS, and must be ${problem.expected}`,
-          );
-      }
+      warnings = findConflicts(file, limits);
       return withImported(file, limits);
     });
+
     this.#hasLimits = true;
     return warnings;
   }
+}
+
+/** A domain or policy of the file replaces one of the same name from xDS. */
+function findConflicts(file: Settings, limits: ImportedLimits): string[] {
+  const warnings: string[] = [];
+  for (const name of Object.keys(file.envoy?.domains ?? {})) {
+    if (!limits.domains.has(name)) continue;
+    warnings.push(
+      `the domain ${show(name)} from xDS is skipped: the configuration file also defines it`,
+    );
+  }
+
+  for (const [name, options] of Object.entries(file.policies)) {
+    if (!limits.policies.has(name)) continue;
+    // Only the policy's algorithms matter here, so it is tested as if a plain rule used it.
+    const problems = proxyProblems({ name, options, coordination: "local" }, [{ path: [] }]);
+    for (const { expected } of problems) {
+      warnings.push(`policies.${name} replaces a policy from xDS, and must be ${expected}`);
+    }
+  }
+  return warnings;
 }

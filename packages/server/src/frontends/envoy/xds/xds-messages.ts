@@ -33,10 +33,10 @@ protobuf.parse(PROTO, root, { keepCase: true });
 export interface DiscoveryRequest {
   /** The last version that was accepted on this stream. */
   readonly version?: string | undefined;
-  /** That of the response which this request answers. */
+  /** The nonce of the response that this request acknowledges or rejects. */
   readonly nonce?: string;
-  /** Set to reject that response. */
-  readonly error?: string;
+  /** The reason, if it rejects that response. */
+  readonly error?: string | undefined;
 }
 
 export interface DiscoveryResponse {
@@ -63,22 +63,30 @@ export function encodeRequest(xds: XdsSettings, { error, ...request }: Discovery
   return Buffer.from(root.lookupType("Request").encode(message).finish());
 }
 
-/** @throws Error if the bytes are no such message, as the two functions below do. */
+// Each decoder throws if the bytes are not a message of its type.
+
 export function decodeResponse(bytes: Uint8Array): DiscoveryResponse {
-  return root.lookupType("Response").decode(bytes) as never;
+  return decodeAs("Response", bytes);
 }
 
 export function decodeDomain(bytes: Uint8Array): { domain: string; descriptors: Uint8Array[] } {
-  return root.lookupType("Domain").decode(bytes) as never;
+  return decodeAs("Domain", bytes);
 }
 
 export function decodeRule(bytes: Uint8Array): RuleData {
   const type = root.lookupType("Rule");
-  return withPlainMetadata(type.toObject(type.decode(bytes), { enums: String }));
+  const rule: RuleData = type.toObject(type.decode(bytes), { enums: String });
+  unwrapMetadata(rule);
+  return rule;
 }
 
-function withPlainMetadata(rule: RuleData): RuleData {
+/** protobufjs has no static types for a schema that is parsed at run time. */
+function decodeAs<Message>(typeName: string, bytes: Uint8Array): Message {
+  return root.lookupType(typeName).decode(bytes) as Message;
+}
+
+/** Replaces each google.protobuf.Struct in a tree of rules by plain data. */
+function unwrapMetadata(rule: RuleData): void {
   if (rule.metadata) rule.metadata = fromStruct(rule.metadata);
-  rule.descriptors?.forEach(withPlainMetadata);
-  return rule;
+  for (const child of rule.descriptors ?? []) unwrapMetadata(child);
 }

@@ -1,6 +1,11 @@
-// One stream of the aggregated discovery service, on a connection of its own.
+// One gRPC stream to the aggregated discovery service of a control plane, on its own HTTP/2 connection.
 
-import { connect, type Http2Session, type IncomingHttpHeaders } from "node:http2";
+import {
+  type ClientHttp2Session,
+  type ClientHttp2Stream,
+  connect,
+  type IncomingHttpHeaders,
+} from "node:http2";
 import type { Timers } from "tidegate-control/base";
 import { readPemFiles } from "../../../config/pem-files.ts";
 import { PREFIX_BYTES, prefixed } from "../../../net/http2/message-prefix.ts";
@@ -19,87 +24,124 @@ const HEADERS = {
   "content-type": "application/grpc",
   te: "trailers",
 };
-/** Eight times the bound of gRPC's clients. */
+/** Eight times the default of gRPC clients. */
 const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
 /** The interval of heartbeats, and the timeout of each. */
 const HEARTBEAT_MS = 15_000;
 
-export interface XdsStream {
-  /** Never ends by itself: it throws the reason. It reads no further while a response is being applied. */
-  readonly responses: AsyncGenerator<DiscoveryResponse>;
-  /** Whether the server has spoken HTTP/2. */
-  isConnected: boolean;
-  send(request: DiscoveryRequest): void;
-  close(reason?: string): void;
-}
-
-/** @throws Error if a file of TLS cannot be used. */
+/** @throws Error if a PEM file cannot be used. */
 export function openXdsStream(xds: XdsSettings, timers: Timers, signal: AbortSignal): XdsStream {
   const { ca, cert, key, serverName } = readPemFiles(xds);
-  const session = connect(xds.url, {
-    ca,
-    cert,
-    key,
-    ...(serverName && { servername: serverName }),
-  });
-  let failure: unknown;
-  session.on("error", (error) => (failure ??= error));
-  session.on("close", timers.every(HEARTBEAT_MS, createHeartbeat(session)));
-  session.on("remoteSettings", () => (stream.isConnected = true));
-  const call = session.request({ ...xds.headers, ...HEADERS }, { signal });
-  const headers: IncomingHttpHeaders = {};
-  for (const event of ["response", "trailers"])
-    call.on(event, (received) => Object.assign(headers, received));
-  // A server that has ended its side would otherwise wait for the end of ours.
-  call.on("end", () => session.destroy());
-  call.on("error", (error) => (failure ??= error.cause ?? error));
-  async function* read() {
-    try {
-      for await (const message of readMessages(call)) yield decodeResponse(message);
-    } catch (error) {
-      if (!call.destroyed || headers["grpc-status"] === undefined) throw failure ?? error;
-    }
-    throw failure ?? new Error(describeFailure(headers));
+  const tls = serverName ? { ca, cert, key, servername: serverName } : { ca, cert, key };
+  const session = connect(xds.url, tls);
+
+  const stopHeartbeat = timers.every(HEARTBEAT_MS, () => sendHeartbeat(session));
+  session.on("close", stopHeartbeat);
+  return new XdsStream(session, xds, signal);
+}
+
+export class XdsStream {
+  /** Never ends normally: it throws the reason. It reads no further while a response is being applied. */
+  readonly responses: AsyncGenerator<DiscoveryResponse> = this.#readResponses();
+  readonly #session: ClientHttp2Session;
+  readonly #call: ClientHttp2Stream;
+  readonly #xds: XdsSettings;
+  /** The headers and trailers of the response. Either may have the gRPC status. */
+  readonly #headers: IncomingHttpHeaders = {};
+  /** The first error of the connection or the call. Later ones are only its consequences. */
+  #firstError: unknown;
+  #isConnected = false;
+
+  constructor(session: ClientHttp2Session, xds: XdsSettings, signal: AbortSignal) {
+    this.#session = session;
+    this.#xds = xds;
+    session.on("error", (error) => {
+      this.#firstError ??= error;
+    });
+    session.on("remoteSettings", () => {
+      this.#isConnected = true;
+    });
+
+    this.#call = session.request({ ...xds.headers, ...HEADERS }, { signal });
+    this.#call.on("response", (headers) => Object.assign(this.#headers, headers));
+    this.#call.on("trailers", (trailers) => Object.assign(this.#headers, trailers));
+    // A server that has ended its side would otherwise wait for the end of ours.
+    this.#call.on("end", () => session.destroy());
+    this.#call.on("error", (error) => {
+      this.#firstError ??= error.cause ?? error;
+    });
   }
-  const stream: XdsStream = {
-    responses: read(),
-    isConnected: false,
-    send: (request) => void (call.writable && call.write(prefixed(encodeRequest(xds, request)))),
-    close: (reason) => session.destroy(reason ? new Error(reason) : undefined),
-  };
-  return stream;
+
+  /** Whether the server has begun to speak HTTP/2. */
+  get isConnected(): boolean {
+    return this.#isConnected;
+  }
+
+  send(request: DiscoveryRequest): void {
+    if (this.#call.writable) this.#call.write(prefixed(encodeRequest(this.#xds, request)));
+  }
+
+  close(reason?: string): void {
+    this.#session.destroy(reason ? new Error(reason) : undefined);
+  }
+
+  async *#readResponses(): AsyncGenerator<DiscoveryResponse> {
+    try {
+      for await (const message of splitMessages(this.#call)) yield decodeResponse(message);
+    } catch (error) {
+      // If the server has ended the call with a status, that says more than the error of the closed stream.
+      const hasEndedWithStatus = this.#call.destroyed && this.#headers["grpc-status"] !== undefined;
+      if (!hasEndedWithStatus) throw this.#firstError ?? error;
+    }
+    throw this.#firstError ?? new Error(describeFailure(this.#headers));
+  }
 }
 
 /**
  * Sends empty settings, which every server must acknowledge, and ends the session if the last ones are unanswered.
  * grpc-go permits only one PING in five minutes, and TCP's keep-alive does not run while data is unanswered.
  */
-function createHeartbeat(session: Http2Session): () => void {
-  return () => {
-    if (session.pendingSettingsAck)
-      session.destroy(new Error(`no answer within ${HEARTBEAT_MS} ms`));
-    else if (!session.destroyed) session.settings({});
-  };
+function sendHeartbeat(session: ClientHttp2Session): void {
+  if (session.pendingSettingsAck) {
+    session.destroy(new Error(`no answer within ${HEARTBEAT_MS} ms`));
+  } else if (!session.destroyed) {
+    session.settings({});
+  }
 }
 
-async function* readMessages(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let bytes = Buffer.allocUnsafe(PREFIX_BYTES);
+/** Splits a stream into gRPC messages. Each follows a prefix with its length. */
+async function* splitMessages(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let expecting: "prefix" | "message" = "prefix";
+  let target = Buffer.allocUnsafe(PREFIX_BYTES);
   let filled = 0;
-  let isPrefix = true;
+
   for await (let chunk of source) {
     for (;;) {
-      const copied = chunk.copy(bytes, filled);
+      const copied = chunk.copy(target, filled);
       filled += copied;
       chunk = chunk.subarray(copied);
-      if (filled < bytes.length) break;
-      if (!isPrefix) yield bytes;
-      else if (bytes[0] !== 0) throw new Error("the response is not plain gRPC: check the url");
-      const length: number = isPrefix ? bytes.readUInt32BE(1) : PREFIX_BYTES;
-      if (length > MAX_MESSAGE_BYTES)
-        throw new Error(`a response must have at most ${MAX_MESSAGE_BYTES} bytes, got ${length}`);
-      bytes = Buffer.allocUnsafe(length);
+      if (filled < target.length) break;
+
+      if (expecting === "prefix") {
+        target = Buffer.allocUnsafe(readMessageLength(target));
+        expecting = "message";
+      } else {
+        yield target;
+        target = Buffer.allocUnsafe(PREFIX_BYTES);
+        expecting = "prefix";
+      }
       filled = 0;
-      isPrefix = !isPrefix;
     }
   }
+}
+
+/** A prefix has one byte that flags compression, and four for the length. */
+function readMessageLength(prefix: Buffer): number {
+  if (prefix[0] !== 0) throw new Error("the response is not plain gRPC: check the url");
+
+  const length = prefix.readUInt32BE(1);
+  if (length > MAX_MESSAGE_BYTES) {
+    throw new Error(`a response must have at most ${MAX_MESSAGE_BYTES} bytes, got ${length}`);
+  }
+  return length;
 }
