@@ -1,4 +1,5 @@
-// Splits the input of a connection into commands: arrays of bulk strings, the same in RESP2 and RESP3.
+// Splits the input of a connection into commands: arrays of bulk strings, the same in RESP2 and RESP3. For example,
+// "*2\r\n$4\r\nECHO\r\n$2\r\nhi\r\n" is ["ECHO", "hi"]. The input may arrive in pieces of any size.
 // Source: https://redis.io/docs/latest/develop/reference/protocol-spec/
 
 import { isAscii, isUtf8 } from "node:buffer";
@@ -6,54 +7,58 @@ import { isAscii, isUtf8 } from "node:buffer";
 /** The largest command, as for the header of an HTTP request. */
 export const MAX_COMMAND_BYTES = 16_384;
 const MAX_ARGUMENTS = 256;
+const MAX_LENGTH_DIGITS = 5;
 /** V8 stores a longer substring as a reference to the whole, so a stored key would keep its whole packet. */
 const MAX_SLICE = 12;
 
-const ARRAY = 0x2a;
-const BULK = 0x24;
+const ARRAY = 0x2a; // "*"
+const BULK = 0x24; // "$"
 const CR = 0x0d;
 const LF = 0x0a;
 const ZERO = 0x30;
+const CRLF_BYTES = 2;
 const EMPTY = Buffer.alloc(0);
-const INCOMPLETE = -1;
+
+// Estimates of the memory that V8 needs for an array and for a string, without their contents.
+const ARRAY_OVERHEAD = 256;
+const STRING_OVERHEAD = 32;
 
 /** Input that is not a command. The connection cannot continue after it. */
 export class ProtocolError extends Error {}
 
-/** Returns the memory of a command: an array, and strings of up to two bytes for each character. */
-export function bytesOf(parts: readonly string[]): number {
-  return parts.reduce((sum, { length }) => sum + 32 + 2 * length, 256);
+/** Returns the memory of a command in bytes. A string takes up to two for each character. */
+export function estimateMemory(argv: readonly string[]): number {
+  return argv.reduce((sum, { length }) => sum + STRING_OVERHEAD + 2 * length, ARRAY_OVERHEAD);
 }
 
 export class CommandReader {
-  #bytes: Buffer = EMPTY;
-  /** The same as a string, if all bytes are ASCII. One conversion for a packet is faster than one for each argument. */
-  #ascii: string | undefined;
-  /** The start of the input that has not been read. */
-  #start = 0;
-  #position = 0;
-  /** The parts of an unfinished command. They are not read again: a client may send the rest byte by byte. */
-  #parts: string[] = [];
-  /** The number of its parts, and its bytes so far. Both are 0 between commands. */
-  #count = 0;
-  #size = 0;
+  #input: Buffer = EMPTY;
+  /** The input as a string, if it is all ASCII. One conversion for a packet is faster than one for each argument. */
+  #asciiInput: string | undefined;
+  /** The start of the input that has not been consumed. */
+  #offset = 0;
+
+  // The unfinished command. Its complete strings are never read again, because a client may send the rest byte by byte.
+  #argv: string[] = [];
+  /** The number of strings that its header has announced; 0 between commands. */
+  #expectedStrings = 0;
+  #consumedBytes = 0;
 
   get isEmpty(): boolean {
-    return this.#count === 0 && this.#start === this.#bytes.length;
+    return this.#expectedStrings === 0 && this.#offset === this.#input.length;
   }
 
+  /** The memory of the buffered input, as bytes and as a string, and of the unfinished command. */
   get heldBytes(): number {
-    if (this.#bytes === EMPTY) return 0;
-    return this.#bytes.buffer.byteLength + this.#bytes.length + bytesOf(this.#parts);
+    if (this.#input === EMPTY) return 0;
+    return this.#input.buffer.byteLength + this.#input.length + estimateMemory(this.#argv);
   }
 
   add(chunk: Buffer): void {
-    this.#bytes =
-      this.#start === this.#bytes.length
-        ? chunk
-        : Buffer.concat([this.#bytes.subarray(this.#start), chunk]);
-    this.#ascii = isAscii(this.#bytes) ? this.#bytes.toString("latin1") : undefined;
-    this.#start = 0;
+    const hasRest = this.#offset < this.#input.length;
+    this.#input = hasRest ? Buffer.concat([this.#input.subarray(this.#offset), chunk]) : chunk;
+    this.#asciiInput = isAscii(this.#input) ? this.#input.toString("latin1") : undefined;
+    this.#offset = 0;
   }
 
   /**
@@ -61,75 +66,105 @@ export class CommandReader {
    * @throws ProtocolError
    */
   next(): string[] | undefined {
-    const bytes = this.#bytes;
-    this.#position = this.#start;
-    if (this.#count === 0) {
-      // Like Redis, skip empty lines: redis-cli --pipe sends one.
-      while (bytes[this.#start] === CR || bytes[this.#start] === LF) this.#start += 1;
-      this.#position = this.#start;
-      const count = this.#length(ARRAY);
-      if (count === INCOMPLETE) return undefined;
-      if (count === 0 || count > MAX_ARGUMENTS)
-        throw new ProtocolError(`a command must have 1 to ${MAX_ARGUMENTS} parts`);
-      this.#count = count;
-      this.#consume(this.#position);
+    if (this.#expectedStrings === 0) {
+      const count = this.#takeArrayHeader();
+      if (count === undefined) return undefined;
+      this.#expectedStrings = count;
     }
-    const parts = this.#parts;
-    while (parts.length < this.#count) {
-      const length = this.#length(BULK);
-      if (length === INCOMPLETE) return undefined;
-      const end = this.#position + length;
-      if (this.#size + end - this.#start > MAX_COMMAND_BYTES) throw tooLarge();
-      if (end + 2 > bytes.length) return undefined;
-      if (bytes[end] !== CR || bytes[end + 1] !== LF) throw malformed();
-      parts.push(this.#text(this.#position, end));
-      this.#consume(end + 2);
+
+    while (this.#argv.length < this.#expectedStrings) {
+      const text = this.#takeBulkString();
+      if (text === undefined) return undefined;
+      this.#argv.push(text);
     }
-    this.#parts = [];
-    this.#count = 0;
-    this.#size = 0;
+    return this.#finishCommand();
+  }
+
+  /** Consumes a line such as "*2\r\n", if it is complete, and returns its number. */
+  #takeArrayHeader(): number | undefined {
+    // Like Redis, skip empty lines: redis-cli --pipe sends one.
+    while (this.#input[this.#offset] === CR || this.#input[this.#offset] === LF) this.#offset += 1;
+
+    const lineEnd = this.#findHeaderEnd(ARRAY);
+    if (lineEnd === undefined) return undefined;
+
+    const count = this.#parseHeader(lineEnd);
+    if (count === 0 || count > MAX_ARGUMENTS) {
+      throw new ProtocolError(`a command must have 1 to ${MAX_ARGUMENTS} parts`);
+    }
+    this.#consumeUpTo(lineEnd + CRLF_BYTES);
+    return count;
+  }
+
+  /** Consumes a string such as "$2\r\nhi\r\n", if it is complete. */
+  #takeBulkString(): string | undefined {
+    const lineEnd = this.#findHeaderEnd(BULK);
+    if (lineEnd === undefined) return undefined;
+
+    const start = lineEnd + CRLF_BYTES;
+    const end = start + this.#parseHeader(lineEnd);
+    if (this.#consumedBytes + end - this.#offset > MAX_COMMAND_BYTES) throw tooLarge();
+    if (end + CRLF_BYTES > this.#input.length) return undefined;
+    if (this.#input[end] !== CR || this.#input[end + 1] !== LF) throw malformed();
+
+    this.#consumeUpTo(end + CRLF_BYTES);
+    return this.#decode(start, end);
+  }
+
+  #finishCommand(): string[] {
+    const argv = this.#argv;
+    this.#argv = [];
+    this.#expectedStrings = 0;
+    this.#consumedBytes = 0;
+
     // An idle connection keeps no packet.
     if (this.isEmpty) {
-      this.#bytes = EMPTY;
-      this.#ascii = undefined;
-      this.#start = 0;
+      this.#input = EMPTY;
+      this.#asciiInput = undefined;
+      this.#offset = 0;
     }
-    return parts;
+    return argv;
   }
 
-  #consume(end: number): void {
-    this.#size += end - this.#start;
-    this.#start = end;
-    this.#position = end;
+  #consumeUpTo(end: number): void {
+    this.#consumedBytes += end - this.#offset;
+    this.#offset = end;
   }
 
-  /** Reads a line such as "$5\r\n". */
-  #length(type: number): number {
-    const bytes = this.#bytes;
-    const from = this.#position;
-    if (from < bytes.length && bytes[from] !== type) throw malformed();
-    let length = 0;
-    for (let at = from + 1; at + 1 < bytes.length; at += 1) {
-      if (bytes[at] === CR && bytes[at + 1] === LF && at > from + 1) {
-        this.#position = at + 2;
-        return length;
-      }
-      const digit = bytes[at]! - ZERO;
-      if (digit < 0 || digit > 9) throw malformed();
-      if (at - from > 5) throw tooLarge();
-      length = length * 10 + digit;
+  /** Validates the header at the offset: a type, digits and CRLF. Returns the index of its CR, if it is complete. */
+  #findHeaderEnd(type: number): number | undefined {
+    const input = this.#input;
+    const firstDigit = this.#offset + 1;
+    if (this.#offset < input.length && input[this.#offset] !== type) throw malformed();
+
+    for (let index = firstDigit; index + 1 < input.length; index += 1) {
+      const byte = input[index]!;
+      if (byte === CR && input[index + 1] === LF && index > firstDigit) return index;
+      if (byte < ZERO || byte > ZERO + 9) throw malformed();
+      if (index - firstDigit >= MAX_LENGTH_DIGITS) throw tooLarge();
     }
-    return INCOMPLETE;
+    return undefined;
   }
 
-  #text(from: number, end: number): string {
-    if (this.#ascii !== undefined)
-      return end - from <= MAX_SLICE
-        ? this.#ascii.slice(from, end)
-        : this.#bytes.toString("latin1", from, end);
-    const bytes = this.#bytes.subarray(from, end);
+  #parseHeader(lineEnd: number): number {
+    let number = 0;
+    for (let index = this.#offset + 1; index < lineEnd; index += 1) {
+      number = number * 10 + (this.#input[index]! - ZERO);
+    }
+    return number;
+  }
+
+  #decode(start: number, end: number): string {
+    if (this.#asciiInput !== undefined) {
+      if (end - start <= MAX_SLICE) return this.#asciiInput.slice(start, end);
+      return this.#input.toString("latin1", start, end);
+    }
+
+    const bytes = this.#input.subarray(start, end);
     if (isUtf8(bytes)) return bytes.toString();
-    // Binary keys must stay different. No UTF-8 decodes to lone surrogates; see PEP 383.
+
+    // Different binary keys must stay different. So bytes above ASCII become lone surrogates, which no valid UTF-8
+    // decodes to; see PEP 383.
     return String.fromCharCode(
       ...Array.from(bytes, (byte) => (byte < 0x80 ? byte : 0xdc00 + byte)),
     );

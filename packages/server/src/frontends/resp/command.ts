@@ -14,6 +14,6 @@ export interface RespClient {
 
 /**
  * Runs a command. The connection turns its errors into replies.
- * @param parts the name of the command, then its arguments.
+ * @param argv the name of the command, then its arguments.
  */
-export type RespCommand = (parts: readonly string[], client: RespClient) => RespReply;
+export type RespCommand = (argv: readonly string[], client: RespClient) => RespReply;

@@ -1,125 +1,151 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
-import type { CheckRequest, Decision, ResetOptions } from "tidegate";
+import type { CheckRequest, Cost, Decision, ResetOptions } from "tidegate";
 import { requestError } from "tidegate/internal/options";
 import { CALLS, type CallParts, CHECK_NOW, runCall, type ServiceCall } from "../../calls/calls.ts";
 import type { CallInput } from "../../calls/requests.ts";
+import { Arguments } from "./arguments.ts";
 import type { RespCommand } from "./command.ts";
 import { failure, OK } from "./replies.ts";
 
-/** The arguments of a command. `read` returns undefined if they do not match the usage. */
+/** The arguments of a command. */
 interface Syntax<Input> {
   readonly usage: string;
-  readonly read: (parts: readonly string[]) => Input | undefined;
+  /**
+   * Returns undefined if the arguments do not match the usage.
+   * @param argv the name of the command, then its arguments.
+   */
+  readonly parse: (argv: readonly string[]) => Input | undefined;
 }
 
 /** Creates the commands, by name. */
 export function createLimiterCommands(context: CallParts): Record<string, RespCommand> {
+  /** @param fastPath is tried first, because it needs no promise. */
   function command<Input extends CallInput>(
-    { usage, read }: Syntax<Input>,
-    call: ServiceCall<Input, Promise<unknown>>,
-    /** Tried first: it needs no promise. */
-    now?: ServiceCall<Input, Decision | undefined>,
+    { usage, parse }: Syntax<Input>,
+    call: ServiceCall<Input, Promise<Decision> | Promise<void>>,
+    fastPath?: ServiceCall<Input, Decision | undefined>,
   ): RespCommand {
-    return (parts, client) => {
-      const input = read(parts);
-      if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
+    return (argv, client) => {
+      const input = parse(argv);
+      if (input === undefined) return failure(`ERR usage: ${argv[0]} ${usage}`);
+
       const caller = client.identify();
-      const decision = now && runCall(context, caller, now, input);
-      if (decision) return encodeDecision(decision);
+      const decision = fastPath ? runCall(context, caller, fastPath, input) : undefined;
+      if (decision !== undefined) return encodeDecision(decision);
       return runCall(context, caller, call, input).then((result) =>
-        result ? encodeDecision(result as Decision) : OK,
+        result ? encodeDecision(result) : OK,
       );
     };
   }
+
   return {
-    "TIDEGATE.CHECK": command(LIST, CALLS.check, CHECK_NOW),
-    "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
-    "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),
+    "TIDEGATE.CHECK": command(CHECK, CALLS.check, CHECK_NOW),
+    "TIDEGATE.PEEK": command(PEEK, CALLS.peek),
+    "TIDEGATE.REFUND": command(REFUND, CALLS.refund),
     "TIDEGATE.RESET": command(RESET, CALLS.reset),
-    "TIDEGATE.BLOCK": command(KEY_AND_DURATION, CALLS.block),
-    "TIDEGATE.UNBLOCK": command(KEY, CALLS.unblock),
+    "TIDEGATE.BLOCK": command(BLOCK, CALLS.block),
+    "TIDEGATE.UNBLOCK": command(UNBLOCK, CALLS.unblock),
   };
 }
 
-const REQUEST = "policy key [cost | UNIT unit amount ...] [PLAN plan]";
+const REQUEST_USAGE = "policy key [cost | UNIT unit amount ...] [PLAN plan]";
+const KEYWORD = /^(UNIT|PLAN|AND|ID)$/i;
 
-const LIST: Syntax<CallInput> = {
-  usage: `${REQUEST} [AND policy key ...] [ID id]`,
-  read(parts) {
-    if (parts.length === 3) return { policy: parts[1]!, key: parts[2]! };
-    const rest = parts.slice(1);
-    const requests = [];
+const CHECK: Syntax<CallInput> = {
+  usage: `${REQUEST_USAGE} [AND policy key ...] [ID id]`,
+  parse(argv) {
+    // Most checks have only a policy and a key, so that form skips the parser.
+    if (argv.length === 3) return { policy: argv[1], key: argv[2] };
+
+    const args = new Arguments(argv);
+    const requests: CheckRequest[] = [];
     do {
-      const request = takeRequest(rest);
+      const request = takeRequest(args);
       if (request === undefined) return undefined;
       requests.push(request);
-    } while (takeWord(rest, "AND", 0));
-    return withId(requests.length === 1 ? requests[0] : { requests }, rest);
+    } while (args.takeFlag("AND"));
+
+    return finishWithId(requests.length === 1 ? requests[0] : { requests }, args);
   },
 };
 
-const PLAIN: Syntax<CheckRequest> = {
-  usage: REQUEST,
-  read([, ...rest]) {
-    const request = takeRequest(rest);
-    return rest.length === 0 ? request : undefined;
+const PEEK: Syntax<CheckRequest> = {
+  usage: REQUEST_USAGE,
+  parse(argv) {
+    const args = new Arguments(argv);
+    const request = takeRequest(args);
+    return args.remaining === 0 ? request : undefined;
   },
 };
 
-const WITH_ID: Syntax<CheckRequest> = {
-  usage: `${REQUEST} [ID id]`,
-  read: ([, ...rest]) => withId(takeRequest(rest), rest),
-};
-
-const KEY: Syntax<CheckRequest> = {
-  usage: "policy key",
-  read: (parts) => (parts.length === 3 ? { policy: parts[1]!, key: parts[2]! } : undefined),
+const REFUND: Syntax<CheckRequest> = {
+  usage: `${REQUEST_USAGE} [ID id]`,
+  parse(argv) {
+    const args = new Arguments(argv);
+    return finishWithId(takeRequest(args), args);
+  },
 };
 
 const RESET: Syntax<CheckRequest & ResetOptions> = {
   usage: "policy key [LIMIT id] [PREVIOUS]",
-  read([, policy, key, ...rest]) {
-    const limit = takeWord(rest, "LIMIT", 1) ? rest.shift() : undefined;
-    const previous = takeWord(rest, "PREVIOUS", 0);
-    return key === undefined || rest.length > 0 ? undefined : { policy, key, limit, previous };
+  parse(argv) {
+    const args = new Arguments(argv);
+    if (args.remaining < 2) return undefined;
+
+    const policy = args.take();
+    const key = args.take();
+    const limit = args.takeOption("LIMIT");
+    const previous = args.takeFlag("PREVIOUS");
+    return args.remaining === 0 ? { policy, key, limit, previous } : undefined;
   },
 };
 
-const KEY_AND_DURATION: Syntax<CheckRequest & { readonly duration: string | number }> = {
+const BLOCK: Syntax<CheckRequest & { readonly duration: string | number }> = {
   usage: "policy key duration",
-  read: (parts) =>
-    parts.length === 4 ? { policy: parts[1]!, key: parts[2]!, duration: parts[3]! } : undefined,
+  parse(argv) {
+    const args = new Arguments(argv);
+    if (args.remaining !== 3) return undefined;
+    return { policy: args.take(), key: args.take(), duration: args.take() };
+  },
 };
 
-/** Removes the arguments of one request from the start of `rest`. */
-function takeRequest(rest: string[]): CheckRequest | undefined {
-  if (rest.length < 2) return undefined;
-  const policy = rest.shift()!;
-  const key = rest.shift()!;
-  const units: [string, number][] = [];
-  while (takeWord(rest, "UNIT", 2))
-    units.push([rest.shift()!, wholeNumber("amount", rest.shift()!)]);
-  let cost: CheckRequest["cost"];
-  if (units.length > 0) cost = Object.fromEntries(units);
-  else if (rest.length > 0 && !/^(UNIT|PLAN|AND|ID)$/i.test(rest[0]!))
-    cost = wholeNumber("cost", rest.shift()!);
-  return { policy, key, cost, plan: takeWord(rest, "PLAN", 1) ? rest.shift() : undefined };
+const UNBLOCK: Syntax<CheckRequest> = {
+  usage: "policy key",
+  parse(argv) {
+    const args = new Arguments(argv);
+    if (args.remaining !== 2) return undefined;
+    return { policy: args.take(), key: args.take() };
+  },
+};
+
+function takeRequest(args: Arguments): CheckRequest | undefined {
+  if (args.remaining < 2) return undefined;
+
+  const policy = args.take();
+  const key = args.take();
+  const cost = takeCost(args);
+  return { policy, key, cost, plan: args.takeOption("PLAN") };
 }
 
-/** Removes `word` from the start of `rest` if it is there, with at least `values` arguments after it. */
-function takeWord(rest: string[], word: string, values: number): boolean {
-  const isThere = rest.length > values && rest[0]!.toUpperCase() === word;
-  if (isThere) rest.shift();
-  return isThere;
+function takeCost(args: Arguments): Cost | undefined {
+  const amounts: [unit: string, amount: number][] = [];
+  // The keyword needs two more arguments: the unit and its amount.
+  while (args.remaining >= 3 && args.takeFlag("UNIT")) {
+    amounts.push([args.take(), wholeNumber("amount", args.take())]);
+  }
+  if (amounts.length > 0) return Object.fromEntries(amounts);
+
+  const next = args.peek();
+  if (next === undefined || KEYWORD.test(next)) return undefined;
+  return wholeNumber("cost", args.take());
 }
 
-/** Returns undefined if the last arguments are anything but an id. */
-function withId<Input>(input: Input | undefined, rest: string[]): Input | undefined {
-  if (rest.length === 0) return input;
-  return rest.length === 2 && takeWord(rest, "ID", 1)
-    ? input && { ...input, id: rest[0] }
-    : undefined;
+/** Adds the optional id at the end of a command. Returns undefined if any other argument is left. */
+function finishWithId<Input>(input: Input | undefined, args: Arguments): Input | undefined {
+  const id = args.takeOption("ID");
+  if (input === undefined || args.remaining > 0) return undefined;
+  return id === undefined ? input : { ...input, id };
 }
 
 function wholeNumber(field: string, text: string): number {
@@ -127,7 +153,10 @@ function wholeNumber(field: string, text: string): number {
   throw requestError(field, "a whole number of 1 to 15 digits", text);
 }
 
-/** The names of sources and limits are printable ASCII, so they can be simple strings. */
+/**
+ * Returns an array of 13 elements, in the order that docs/redis-protocol.md lists. Booleans are 0 or 1, and a missing
+ * duration is -1. The names of sources and limits are printable ASCII, so they can be simple strings.
+ */
 function encodeDecision(decision: Decision): string {
   const { allowed, soft, nearLimit, shadow, onlyHeld = false, source, limitName } = decision;
   const { limit, remaining, retryAfterMs, resetAfterMs, delayMs, nextUnitAfterMs } = decision;

@@ -3,14 +3,15 @@
 
 import type { Socket } from "node:net";
 import { show } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
 import type { Timers } from "tidegate-control/base";
 import type { Access } from "../../access/access.ts";
 import type { Caller } from "../../access/caller.ts";
 import { ARRIVAL_MS, CALL_COST, type Connection, type Protocol } from "../../net/connection.ts";
 import type { TcpProtocol } from "../../net/tcp-server.ts";
 import type { RespClient, RespCommand } from "./command.ts";
-import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
-import { encodeFailure, failure, type RespReply, withBinary } from "./replies.ts";
+import { CommandReader, estimateMemory } from "./command-reader.ts";
+import { encodeFailure, failure, OK, type RespReply, withBinary } from "./replies.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Shared by all connections of the port. */
@@ -34,6 +35,13 @@ const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;
 
+/**
+ * - "open": the normal state.
+ * - "draining": the service is stopping. Commands that have arrived still run, and new input is discarded.
+ * - "closing": after QUIT or a protocol error. No further command runs, and the connection ends after the replies.
+ */
+type Lifecycle = "open" | "draining" | "closing";
+
 export class RespConnection implements RespClient, TcpProtocol, Protocol {
   protocol: 2 | 3 = 2;
   readonly #connection: Connection;
@@ -42,14 +50,13 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
   readonly #reader = new CommandReader();
   readonly #transaction = new Transaction();
   #credentials: { readonly authorization?: string } = {};
-  /** A command that was read, and starts the next batch. */
+  #lifecycle: Lifecycle = "open";
+  /** True from the end of a batch until the connection has nothing left to do but wait for input. */
+  #isBusy = false;
+  /** A command that has been read, but must wait for the next batch. A command is its name and its arguments. */
   #deferred: string[] | undefined;
   /** Memory of the commands in flight, and of the deferred one. */
   #batchBytes = 0;
-  #isWaiting = false;
-  #isDraining = false;
-  /** Set after QUIT or a protocol error. */
-  #isOver = false;
   #stalledSinceMs: number | undefined;
 
   constructor(connection: Connection, context: RespContext) {
@@ -58,19 +65,15 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
     this.#connection = connection;
     this.#socket = socket;
     this.#context = context;
+
     // Pools keep idle connections for ever, so only TCP can detect a dead client.
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on("error", () => socket.destroy());
-    socket.on("data", (chunk: Buffer) => {
-      if (!socket.writable || this.#isDraining) return;
-      this.#reader.add(chunk);
-      if (this.#isWaiting) socket.pause();
-      else this.#runBatch();
-    });
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
   }
 
   get heldBytes(): number {
-    return this.#reader.heldBytes + this.#transaction.heldBytes + this.#batchBytes;
+    return this.#reader.heldBytes + this.#transaction.memoryBytes + this.#batchBytes;
   }
 
   authenticate(token: string): boolean {
@@ -90,70 +93,95 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
 
   /** Closes the connection if the client does not finish its command, or does not read its replies. */
   tick(nowMs: number): void {
-    const isStalled = this.#socket.writableLength > 0 || !(this.#isWaiting || this.#reader.isEmpty);
-    this.#stalledSinceMs = isStalled ? (this.#stalledSinceMs ?? nowMs) : undefined;
-    if (nowMs - (this.#stalledSinceMs ?? nowMs) >= ARRIVAL_MS) this.#socket.destroy();
+    const hasUnreadReplies = this.#socket.writableLength > 0;
+    const hasPartialCommand = !this.#isBusy && !this.#reader.isEmpty;
+    if (!hasUnreadReplies && !hasPartialCommand) {
+      this.#stalledSinceMs = undefined;
+      return;
+    }
+
+    this.#stalledSinceMs ??= nowMs;
+    if (nowMs - this.#stalledSinceMs >= ARRIVAL_MS) this.#socket.destroy();
   }
 
   shutDown(): void {
-    this.#isDraining = true;
-    if (!this.#isWaiting) this.#end();
+    if (this.#lifecycle === "open") this.#lifecycle = "draining";
+    if (!this.#isBusy) this.#end();
+  }
+
+  #receive(chunk: Buffer): void {
+    if (!this.#socket.writable || this.#lifecycle !== "open") return;
+
+    this.#reader.add(chunk);
+    if (this.#isBusy) this.#socket.pause();
+    else this.#runBatch();
   }
 
   #runBatch(): void {
     if (!this.#socket.writable) return;
+
     const replies: RespReply[] = [];
-    /** The name of the commands in flight. Another command waits for them, so that it sees their effect. */
-    let pending: string | undefined;
+    let nameInFlight: string | undefined;
     this.#batchBytes = 0;
-    while (!this.#isOver && !this.#socket.destroyed) {
-      const parts = this.#next(replies);
-      if (parts === undefined) break;
-      const mustWait =
-        pending !== undefined && (pending !== parts[0] || this.#context.inFlight >= MAX_IN_FLIGHT);
-      if (mustWait || replies.length === MAX_BATCH) {
-        this.#deferred = parts;
-        this.#batchBytes += bytesOf(parts);
+
+    while (this.#lifecycle !== "closing" && !this.#socket.destroyed) {
+      let argv: string[] | undefined;
+      try {
+        argv = this.#takeCommand();
+      } catch (error) {
+        replies.push(failure(`ERR Protocol error: ${messageOf(error)}`));
+        this.#lifecycle = "closing";
+      }
+      if (argv === undefined) break;
+
+      if (replies.length === MAX_BATCH || this.#mustWait(argv, nameInFlight)) {
+        this.#deferred = argv;
+        this.#batchBytes += estimateMemory(argv);
         break;
       }
-      const reply = this.#run(parts);
+
+      const reply = this.#run(argv);
+      replies.push(reply);
       this.#connection.addCost(CALL_COST);
       if (typeof reply !== "string") {
-        pending = parts[0];
-        this.#batchBytes += PENDING_BYTES + bytesOf(parts);
+        nameInFlight = argv[0];
+        this.#batchBytes += PENDING_BYTES + estimateMemory(argv);
       }
-      replies.push(reply);
     }
-    this.#isWaiting = true;
-    if (pending === undefined) this.#send(replies.join(""), this.#deferred !== undefined);
-    else Promise.all(replies).then((all) => this.#send(all.join(""), true));
+
+    this.#isBusy = true;
+    if (nameInFlight === undefined) {
+      this.#send(replies.join(""));
+      this.#continue(this.#deferred === undefined ? "wait for input" : "run next batch");
+    } else {
+      Promise.all(replies).then((settled) => {
+        this.#send(settled.join(""));
+        // More input may have arrived in the meantime.
+        this.#continue("run next batch");
+      });
+    }
   }
 
-  /** Returns the next command. Adds a last reply if the input is not valid. */
-  #next(replies: RespReply[]): string[] | undefined {
+  /** @throws ProtocolError if the input is not a command. */
+  #takeCommand(): string[] | undefined {
     const deferred = this.#deferred;
     this.#deferred = undefined;
-    try {
-      return deferred ?? this.#transaction.released.shift() ?? this.#reader.next();
-    } catch (error) {
-      replies.push(failure(`ERR Protocol error: ${(error as ProtocolError).message}`));
-      this.#isOver = true;
-      return undefined;
-    }
+    return deferred ?? this.#transaction.takeNext() ?? this.#reader.next();
   }
 
-  /** Neither throws nor rejects. */
-  #run(parts: string[]): RespReply {
+  /** Commands of one name may be in flight together. A different one waits for them, so that it sees their effect. */
+  #mustWait(argv: readonly string[], nameInFlight: string | undefined): boolean {
+    if (nameInFlight === undefined) return false;
+    return nameInFlight !== argv[0] || this.#context.inFlight >= MAX_IN_FLIGHT;
+  }
+
+  /** Runs a command, and turns its errors into replies. */
+  #run(argv: string[]): RespReply {
     const context = this.#context;
-    const name = parts[0]!.toUpperCase();
-    const command = context.commands.get(name);
-    const rejection = command
-      ? undefined
-      : failure(`ERR unknown command ${show(name)}; this is Tidegate, a rate limiter`);
-    this.#isOver = name === "QUIT";
     try {
-      const reply = this.#transaction.intercept(name, parts, rejection) ?? command!(parts, this);
+      const reply = this.#dispatch(argv);
       if (typeof reply === "string") return reply;
+
       context.inFlight += 1;
       const finish = (text: string) => {
         context.inFlight -= 1;
@@ -165,10 +193,31 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
     }
   }
 
-  /** @param mayHaveMore whether further commands may have arrived. */
-  #send(text: string, mayHaveMore: boolean): void {
-    const socket = this.#socket;
+  #dispatch(argv: string[]): RespReply {
+    const name = argv[0]!.toUpperCase();
+    switch (name) {
+      case "MULTI":
+        return this.#transaction.multi();
+      case "EXEC":
+        return this.#transaction.exec();
+      case "DISCARD":
+        return this.#transaction.discard();
+      case "QUIT":
+        this.#lifecycle = "closing";
+        return OK;
+    }
+
+    const command = this.#context.commands.get(name);
+    if (command === undefined) {
+      this.#transaction.abort(argv);
+      return failure(`ERR unknown command ${show(name)}; this is Tidegate, a rate limiter`);
+    }
+    return this.#transaction.enqueue(argv) ?? command(argv, this);
+  }
+
+  #send(text: string): void {
     if (text !== "") {
+      const socket = this.#socket;
       this.#stalledSinceMs = undefined;
       // Like Redis, read from all connections before writing to any. Clients then wake up less often.
       socket.cork();
@@ -176,24 +225,31 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
       this.#context.timers.afterTick(() => socket.uncork());
     }
     this.#connection.measureMemory();
-    if (this.#isOver) this.#end();
-    else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
-    else if (mayHaveMore) this.#context.timers.afterTick(() => this.#runBatch());
-    else if (this.#isDraining) this.#end();
-    else {
-      this.#isWaiting = false;
-      socket.resume();
+  }
+
+  /** Takes the next step after a batch, unless the connection must end or the client must first read its replies. */
+  #continue(next: "run next batch" | "wait for input"): void {
+    if (this.#lifecycle === "closing") {
+      this.#end();
+    } else if (this.#socket.writableNeedDrain) {
+      this.#socket.once("drain", () => this.#runBatch());
+    } else if (next === "run next batch") {
+      this.#context.timers.afterTick(() => this.#runBatch());
+    } else if (this.#lifecycle === "draining") {
+      this.#end();
+    } else {
+      this.#isBusy = false;
+      this.#socket.resume();
     }
   }
 
-  /** Discards further input: closing with unread input would reset the connection, and lose replies. */
   #end(): void {
     const socket = this.#socket;
-    socket.resume().end(() =>
-      socket.once(
-        "close",
-        this.#context.timers.after(LINGER_MS, () => socket.destroy()),
-      ),
-    );
+    // Keep reading and discarding: closing with unread input would reset the connection, and lose replies.
+    socket.resume();
+    socket.end(() => {
+      const cancelLinger = this.#context.timers.after(LINGER_MS, () => socket.destroy());
+      socket.once("close", cancelLinger);
+    });
   }
 }

@@ -19,29 +19,32 @@ const entries = {
 };
 
 const schema = { resp: optional(section(entries, "{ port: 8084 }"), { default: {} }) };
-const THROTTLE = ["resp", "throttlePolicy"];
+const THROTTLE_PATH = ["resp", "throttlePolicy"];
 
 export const respFrontend: Frontend<typeof schema> = {
   schema,
+
   check(settings, loading) {
-    const policy = requirePolicy(settings, THROTTLE, settings.resp.throttlePolicy, loading);
+    const policy = requirePolicy(settings, THROTTLE_PATH, settings.resp.throttlePolicy, loading);
     if (policy && !loading.isSet("resp.port"))
-      loading.report(THROTTLE, { wrong: "needs resp.port, such as 8084" });
+      loading.report(THROTTLE_PATH, { wrong: "needs resp.port, such as 8084" });
   },
+
   validatePolicy({ name, options, coordination }, _, { resp }) {
     if (name !== resp.throttlePolicy) return [];
-    const reject = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
+    const reject = (expected: string) => [{ path: THROTTLE_PATH, expected, got: show(name) }];
     if (!options) return reject("an existing policy (removing it needs a restart)");
     // CL.THROTTLE replaces the limits of the policy.
     if (coordination === "gossip") return reject("a policy without gossip");
     return [];
   },
+
   describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {
+    if (port === undefined) return {};
     const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
-    return port === undefined
-      ? {}
-      : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
+    return { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
   },
+
   async open(context, { host, reusePort, resp: { port, throttlePolicy } }) {
     if (port === undefined) return undefined;
     const { startRespServer } = await import("./resp-server.ts");

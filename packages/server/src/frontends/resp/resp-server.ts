@@ -17,12 +17,13 @@ export function startRespServer(
 ): Promise<OpenFrontend> {
   const { access, timers, unexpected } = context;
   const commands = new Map(Object.entries(CONNECTION_COMMANDS));
-  const deciding = {
+  const timedCommands = {
     ...createLimiterCommands(context),
     "CL.THROTTLE": createThrottleCommand(context, throttlePolicy),
   };
-  for (const [name, command] of Object.entries(deciding))
+  for (const [name, command] of Object.entries(timedCommands))
     commands.set(name, withDuration(name, command, context));
+
   const shared = { commands, access, timers, unexpected, inFlight: 0 };
   return startTcpServer(context, port, (connection) => new RespConnection(connection, shared));
 }
@@ -33,9 +34,9 @@ function withDuration(
   { metrics, timers }: FrontendContext,
 ): RespCommand {
   const observe = metrics.timer("resp", name);
-  return (parts, client) => {
+  return (argv, client) => {
     const startedMs = timers.now();
-    const reply = command(parts, client);
+    const reply = command(argv, client);
     if (typeof reply !== "string") return reply.finally(() => observe(timers.now() - startedMs));
     observe(timers.now() - startedMs);
     return reply;

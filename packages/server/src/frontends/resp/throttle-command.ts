@@ -12,51 +12,71 @@ const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> 
 /** Redis allows an empty key, and the limiter does not. No other key decodes to this string. */
 const EMPTY_KEY = "\udc00";
 
+/** A token bucket that refills `count` units in every `seconds`. */
+interface Rate {
+  readonly capacity: number;
+  readonly count: number;
+  readonly seconds: number;
+}
+
 /** @param policy the policy that all calls count under. Without it, the command is off. */
 export function createThrottleCommand(
   { limiter, access }: CallParts,
   policy: string | undefined,
 ): RespCommand {
-  if (policy === undefined)
+  if (policy === undefined) {
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
-  // Most calls repeat the limit of the call before, which then need not be parsed and compiled again.
-  let last = { capacity: 0, count: 0, seconds: 0, limits: [] as readonly Limit[] };
-  return (parts, client) => {
-    if (parts.length < 5 || parts.length > 6) return cellError(USAGE);
-    const wrong = parts.find((part, index) => index >= 2 && !isInteger(part));
-    if (wrong !== undefined) return cellError(`Couldn't parse as integer: ${wrong}`);
-    const key = parts[1] || EMPTY_KEY;
-    const capacity = Number(parts[2]) + 1;
-    const count = Number(parts[3]);
-    const seconds = Number(parts[4]);
-    const quantity = Number(parts[5] ?? 1);
+  }
+
+  // Most calls repeat the rate of the call before. With the same `limits` object, the limiter need not compile it
+  // again.
+  let cached: (Rate & { readonly limits: readonly Limit[] }) | undefined;
+  const limitsOf = (capacity: number, count: number, seconds: number) => {
+    if (cached?.capacity !== capacity || cached.count !== count || cached.seconds !== seconds) {
+      const rate = { capacity, count, seconds };
+      cached = { ...rate, limits: buildLimits(policy, rate) };
+    }
+    return cached.limits;
+  };
+
+  return (argv, client) => {
+    if (argv.length < 5 || argv.length > 6) return cellError(USAGE);
+    const notInteger = argv.find((text, index) => index >= 2 && !isInteger(text));
+    if (notInteger !== undefined) return cellError(`Couldn't parse as integer: ${notInteger}`);
+
+    const [, key, maxBurst, countText, periodText, quantityText = "1"] = argv;
+    const count = Number(countText);
+    const seconds = Number(periodText);
+    const quantity = Number(quantityText);
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
-    const call = quantity < 0 ? CALLS.refund : CALLS.check;
+
+    const isRefund = quantity < 0;
+    const call = isRefund ? CALLS.refund : CALLS.check;
     const caller = client.identify();
-    // No permission `choose`: the setting resp.throttlePolicy allows own limits for this policy.
+    // A request with its own limits usually needs the permission `choose`. Here, resp.throttlePolicy allows them.
     access.require(caller, call.permission, policy);
-    const cost = Math.min(Math.abs(quantity), MAX_UNITS);
-    if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
-      last = { capacity, count, seconds, limits: buildBucket(policy, capacity, count, seconds) };
-    const request = { policy, key, cost, limits: last.limits };
-    const reply = (decision: Decision) => throttleReply(decision, count / seconds);
-    const decision = call === CALLS.check && CHECK_NOW.run(limiter, request, caller);
+
+    const request = {
+      policy,
+      key: key || EMPTY_KEY,
+      cost: Math.min(Math.abs(quantity), MAX_UNITS),
+      // In redis-cell, the burst comes on top of the first request.
+      limits: limitsOf(Number(maxBurst) + 1, count, seconds),
+    };
+    const reply = (decision: Decision) => encodeReply(decision, count / seconds);
+    const decision = isRefund ? undefined : CHECK_NOW.run(limiter, request, caller);
     return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
   };
 }
 
-/** It has a name, so that a key keeps one count whatever its period is, as in redis-cell. */
-function buildBucket(
-  name: string,
-  capacity: number,
-  count: number,
-  seconds: number,
-): readonly Limit[] {
+/** The limit has a name, so that a key keeps its counter if the period changes, as in redis-cell. */
+function buildLimits(name: string, { capacity, count, seconds }: Rate): readonly Limit[] {
   try {
     // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
-    if (capacity === 0)
+    if (capacity === 0) {
       return validateLimit({ algorithm: "fixed-window", name, limit: 0, window: `${seconds}s` });
+    }
     return validateLimit({
       algorithm: "token-bucket",
       name,
@@ -71,7 +91,10 @@ function buildBucket(
   }
 }
 
-function throttleReply(
+/**
+ * Returns five integers: 1 if denied, the limit, the rest, and the seconds until a retry (or -1) and until the reset.
+ */
+function encodeReply(
   { allowed, limit, remaining, retryAfterMs, resetAfterMs }: Decision,
   perSecond: number,
 ): string {
