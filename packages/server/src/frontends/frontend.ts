@@ -1,5 +1,5 @@
-// A frontend: one way in which requests reach the service. It parses a request, asks the table of calls, and writes the
-// answer. It never decides anything.
+// The interface of a frontend: one way in which requests reach the service, such as HTTP or gRPC. A frontend decodes a
+// request, runs a call of calls/calls.ts, and encodes the result. It never decides anything itself.
 
 import type { FieldProblem } from "tidegate/internal/options";
 import type { KeyForm, ProposedPolicy } from "tidegate-control";
@@ -21,22 +21,26 @@ import type { Tracing } from "../telemetry/tracing.ts";
 /** The settings that every frontend gets, besides its own. */
 export type CommonSettings = ListenSettings & LimiterSettings;
 
-/** The file of a frontend is loaded with every configuration. So `open` imports the rest of the frontend. */
+/** This object is loaded with every configuration, even if the frontend is off. So `open` imports the rest lazily. */
 export interface Frontend<
   Schema extends Entries = Record<never, never>,
   Settings = SectionOf<Schema> & CommonSettings,
 > extends Feature<Settings> {
   readonly schema: Schema;
+
   /**
    * Checks a policy of the file, or of a change at run time.
    * @param running the settings that the service has started with, for those that need a restart.
    * @returns a problem for each setting that uses the policy, if the frontend cannot enforce it.
    */
   validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): FieldProblem[];
-  /** Returns the forms of the keys, if the frontend builds them itself. */
+
+  /** If the frontend builds keys itself, returns their shapes. They reveal an override that can never match. */
   keyForms?(settings: Settings): KeyForm[];
+
   /** Returns lines by their label, for the banner and `tidegate config check`. Only the banner has the `address`. */
   describe?(settings: Settings, address?: string): Readonly<Record<string, readonly string[]>>;
+
   /**
    * Resolves to undefined if the settings leave the frontend closed.
    * @throws TidegateError INVALID_OPTION if its address is not available.
@@ -59,7 +63,8 @@ export interface OpenFrontend<Settings = unknown> {
 }
 
 /**
- * Adds settings to those of the file, now and after each reload. The next call replaces them. It rejects, and changes
+ * Adds settings to those of the file, as xDS does. The amendment runs now and after each reload, until the next call
+ * replaces it. It rejects, and changes
  * nothing, if the result does not fit the running service.
  */
 export type Amend<Settings> = (amendment: Amendment<Settings>) => Promise<void>;

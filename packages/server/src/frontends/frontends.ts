@@ -1,9 +1,10 @@
-// The list of frontends.
+// The list of frontends, and what they contribute together: their sections of the configuration, and their demands on
+// policies. To add a frontend, list it in FRONTENDS.
 
-import { invalid } from "tidegate/internal/options";
+import { type FieldProblem, invalid } from "tidegate/internal/options";
 import { findMisfit, type PolicyRules, type ProposedPolicy } from "tidegate-control";
 import type { SectionOf } from "tidegate-schema";
-import type { Feature } from "../config/loading.ts";
+import type { Feature, Loading } from "../config/loading.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminFrontend } from "./admin/admin-frontend.ts";
 import { envoyFrontend } from "./envoy/envoy-frontend.ts";
@@ -24,37 +25,42 @@ export const FRONTENDS = {
   resp: respFrontend,
 };
 
-/** The intersection of the frontends' schemas. */
-type FrontendSchema = {
-  [Name in FrontendName]: (schema: (typeof FRONTENDS)[Name]["schema"]) => void;
-}[FrontendName] extends (schema: infer All) => void
+export type FrontendName = keyof typeof FRONTENDS;
+
+/** Turns `A | B` into `A & B`: a parameter that suits a union of functions must suit each of them. */
+type Intersection<Union> = (Union extends unknown ? (member: Union) => void : never) extends (
+  all: infer All,
+) => void
   ? { [Key in keyof All]: All[Key] }
   : never;
 
+type FrontendSchema = Intersection<(typeof FRONTENDS)[FrontendName]["schema"]>;
 type FrontendSettings = SectionOf<FrontendSchema> & CommonSettings;
 
-export type FrontendName = keyof typeof FRONTENDS;
-
+/** Each frontend is given the settings of all, of which it reads only its own. So they can share one type here. */
 export const NAMED_FRONTENDS = Object.entries(FRONTENDS as object) as [
   FrontendName,
   Frontend<FrontendSchema>,
 ][];
 const frontends = NAMED_FRONTENDS.map(([, frontend]) => frontend);
 
-/** The keys of all frontends in the file. */
+/** The sections of all frontends in the configuration file. */
 export const frontendSchema: FrontendSchema = Object.assign(
   {},
   ...frontends.map(({ schema }) => schema),
 );
 
-function findProblems(policy: ProposedPolicy, settings: FrontendSettings, running = settings) {
-  const problems = frontends.flatMap(
-    (frontend) => frontend.validatePolicy?.(policy, settings, running) ?? [],
-  );
-  return running.reusePort ? [...problems, ...reusePortProblems(policy)] : problems;
-}
+/** The steps that the frontends add to the loading of a configuration. */
+export const FRONTEND_FEATURES: readonly Feature<FrontendSettings>[] = [
+  ...frontends,
+  reusePortFeature,
+  { check: checkFilePolicies },
+];
 
-/** Returns the demands of all frontends on policies and keys. */
+/**
+ * Returns the demands of all frontends on policies and keys, to validate changes at run time.
+ * @param running the settings that the service has started with, for those that need a restart.
+ */
 export function createPolicyRules(settings: FrontendSettings, running = settings): PolicyRules {
   const forms = frontends.flatMap((frontend) => frontend.keyForms?.(settings) ?? []);
   return {
@@ -66,29 +72,43 @@ export function createPolicyRules(settings: FrontendSettings, running = settings
   };
 }
 
-/** Applies those demands to the policies of the file. */
-const policiesFitFrontends: Feature<FrontendSettings> = {
-  check(settings, loading) {
-    const { keyForms } = createPolicyRules(settings);
-    for (const [name, options] of Object.entries(settings.policies)) {
-      const policy = { name, options, coordination: coordinationOf(settings, options) };
-      const problems = findProblems(policy, settings);
-      for (const problem of problems)
-        if (loading.isSet(problem.path)) loading.report(problem.path, problem);
-      // The rules of `envoy.files` have no place in this file.
-      const imported = problems.find(({ path }) => !loading.isSet(path));
-      if (imported) loading.report(["policies", name], imported);
-      for (const [index, { key }] of (options.overrides ?? []).entries()) {
-        const misfit = findMisfit(keyForms.get(name), key, true);
-        if (misfit)
-          loading.unused.push(`${loading.nameOverride(name, index)} has no effect on ${misfit}`);
-      }
-    }
-  },
-};
+/** Applies the same demands to the policies of the configuration file. */
+function checkFilePolicies(settings: FrontendSettings, loading: Loading): void {
+  const { keyForms } = createPolicyRules(settings);
 
-export const FRONTEND_FEATURES: readonly Feature<FrontendSettings>[] = [
-  ...frontends,
-  reusePortFeature,
-  policiesFitFrontends,
-];
+  for (const [name, options] of Object.entries(settings.policies)) {
+    const policy = { name, options, coordination: coordinationOf(settings, options) };
+    reportProblems(name, findProblems(policy, settings, settings), loading);
+
+    for (const [index, { key }] of (options.overrides ?? []).entries()) {
+      const misfit = findMisfit(keyForms.get(name), key, true);
+      if (misfit)
+        loading.unused.push(`${loading.nameOverride(name, index)} has no effect on ${misfit}`);
+    }
+  }
+}
+
+function findProblems(
+  policy: ProposedPolicy,
+  settings: FrontendSettings,
+  running: FrontendSettings,
+): FieldProblem[] {
+  const problems = frontends.flatMap(
+    (frontend) => frontend.validatePolicy?.(policy, settings, running) ?? [],
+  );
+  return running.reusePort ? [...problems, ...reusePortProblems(policy)] : problems;
+}
+
+function reportProblems(
+  policyName: string,
+  problems: readonly FieldProblem[],
+  loading: Loading,
+): void {
+  for (const problem of problems) {
+    if (loading.isSet(problem.path)) loading.report(problem.path, problem);
+  }
+
+  // A rule from `envoy.files` has no line in the configuration file. Report the first such problem at the policy.
+  const ofImportedRule = problems.find(({ path }) => !loading.isSet(path));
+  if (ofImportedRule) loading.report(["policies", policyName], ofImportedRule);
+}

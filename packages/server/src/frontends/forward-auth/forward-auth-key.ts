@@ -1,4 +1,5 @@
-// Builds the key of an endpoint from the headers that a proxy sends.
+// Builds the key for a forward auth request from the headers that the proxy sends. Two more functions detect a wrong
+// `trustedHops`, with which all clients would be counted as one.
 
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
@@ -22,31 +23,32 @@ export function forwardAuthKey(
   { key, trustedHops }: ForwardAuthEndpoint,
   headers: IncomingHttpHeaders,
 ): string {
-  return joinParts(key.map((part) => escapedPart(part, headers, trustedHops)));
+  return joinParts(key.map((part) => readKeyPart(part, headers, trustedHops)));
 }
 
-function escapedPart(
+function readKeyPart(
   part: KeyPart,
   headers: IncomingHttpHeaders,
   trustedHops: TrustedProxies,
 ): string {
   if (part === "ip") return clientIp(headers, trustedHops);
-  if (part === "path") return escapePart(normalPath(required(headers, "x-forwarded-uri")));
-  if (part === "method") return escapePart(required(headers, "x-forwarded-method").toUpperCase());
+  if (part === "path") return escapePart(normalizePath(requireHeader(headers, "x-forwarded-uri")));
+  if (part === "method")
+    return escapePart(requireHeader(headers, "x-forwarded-method").toUpperCase());
+
+  // Without the header, count by IP address. A header's own "|" is escaped, so a client cannot forge this form.
   const value = headers[part.slice("header:".length)]?.toString();
-  // No other part is empty, so a client cannot send a header that has the key of an address.
   return value ? escapePart(value) : `|${clientIp(headers, trustedHops)}`;
 }
 
-/** Returns the client's IP address if it is that of a trusted hop. */
-export function proxyAsClient(
+/** If X-Forwarded-For lists only trusted proxies, returns the address that is counted in place of the client's. */
+export function findProxyCountedAsClient(
   { trustedHops }: ForwardAuthEndpoint,
   headers: IncomingHttpHeaders,
 ): string | undefined {
-  const hops = headers["x-forwarded-for"]?.toString();
-  return hops && lacksClient(hops, proxiesOf(trustedHops))
-    ? clientIp(headers, trustedHops)
-    : undefined;
+  const forwardedFor = headers["x-forwarded-for"]?.toString();
+  if (!forwardedFor || !lacksClient(forwardedFor, allTrustedProxies(trustedHops))) return undefined;
+  return clientIp(headers, trustedHops);
 }
 
 /** Whether the key has the last of several addresses in X-Forwarded-For, which is then probably a load balancer. */
@@ -65,29 +67,34 @@ export function countsUntrustedHop(
 
   // A proxy that has found the client itself, as nginx does with set_real_ip_from, appends that address again.
   const hops = forwardedFor.split(",").map((hop) => hop.trim());
-  const counted = forwardedAddress(forwardedFor, proxiesOf(trustedHops)).trim();
+  const counted = forwardedAddress(forwardedFor, allTrustedProxies(trustedHops)).trim();
   return hops.indexOf(counted) === hops.length - 1;
 }
 
-/** `trustedHops` are the proxies in front of the one that asks the endpoint. */
-function proxiesOf(trustedHops: TrustedProxies): TrustedProxies {
+/** A number of `trustedHops` counts the proxies in front of the one that calls us. That one is trusted too. */
+function allTrustedProxies(trustedHops: TrustedProxies): TrustedProxies {
   return typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
 }
 
 /** The result needs no escapes. */
 function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
-  const address = forwardedAddress(required(headers, "x-forwarded-for"), proxiesOf(trustedHops));
+  const address = forwardedAddress(
+    requireHeader(headers, "x-forwarded-for"),
+    allTrustedProxies(trustedHops),
+  );
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 
 /** Normalizes spellings that applications commonly treat as one path: "/a/..//%4Cogin/?x=1" becomes "/login". */
-function normalPath(uri: string): string {
-  return posix.resolve("/", percentDecode(uri.split(/[?#]/, 1)[0]!)).toLowerCase();
+function normalizePath(uri: string): string {
+  const [path = ""] = uri.split(/[?#]/, 1);
+  return posix.resolve("/", percentDecode(path)).toLowerCase();
 }
 
-function required(headers: IncomingHttpHeaders, field: string): string {
+function requireHeader(headers: IncomingHttpHeaders, field: string): string {
   const value = headers[field];
   if (value) return value.toString();
+
   const name = field.replace(/\b[a-z]/g, (letter) => letter.toUpperCase());
   const detail = `This endpoint's key needs the header ${name}. Set it in the proxy; see docs/forward-auth.md.`;
   throw new ProblemError("invalid-request", detail, name);

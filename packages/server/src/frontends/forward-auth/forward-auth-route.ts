@@ -1,4 +1,5 @@
-// GET /forward-auth/NAME: answers a proxy with a status, from the headers of a request alone.
+// GET /forward-auth/NAME: a proxy such as nginx asks whether to pass a request on. The decision needs only the
+// request's headers. The response is 200, or else the denial that the proxy sends to its client.
 
 import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
@@ -10,12 +11,16 @@ import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { countsUntrustedHop, forwardAuthKey, proxyAsClient } from "./forward-auth-key.ts";
+import {
+  countsUntrustedHop,
+  findProxyCountedAsClient,
+  forwardAuthKey,
+} from "./forward-auth-key.ts";
 import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
 
-const UNTRUSTED_HOP =
+const UNTRUSTED_HOP_WARNING =
   "A forward auth request has several addresses in X-Forwarded-For, and the last is not a trusted hop. If your proxy " +
   "is behind a load balancer, all clients share one limit until you trust it, as in trustedHops: 1 or " +
   "trustedHops: [10.0.0.0/8]. Otherwise the other addresses are forged and were ignored.";
@@ -26,57 +31,63 @@ export function createForwardAuthRoute(
   endpointOf: EndpointLookup,
 ): AnsweringRoute {
   const { limiter, logger, metrics, timers, tracing } = context;
-  const observe = metrics.timer("http", "forward-auth");
+  const observeDuration = metrics.timer("http", "forward-auth");
   let hasWarnedOfHop = false;
+
   return {
     method: "GET",
     async answer(request) {
       const startedMs = timers.now();
       const { headers } = request;
-      const endpoint = authorizedEndpoint(context, endpointOf, request);
+      const endpoint = authorize(context, endpointOf, request);
       const { policy, cost } = endpoint;
-      const asked = {
+      const checkRequest = {
         policy,
         key: forwardAuthKey(endpoint, headers),
         cost,
         plan: choosePlan(context, endpoint, request),
       };
+
       // Any client may cause this with a forged header, so it is one line in the log and no problem of the node.
       if (!hasWarnedOfHop && countsUntrustedHop(endpoint, headers)) {
         hasWarnedOfHop = true;
-        logger.warn({ path: pathOf(request) }, UNTRUSTED_HOP);
+        logger.warn({ path: pathOf(request) }, UNTRUSTED_HOP_WARNING);
       }
 
       const endSpan = tracing?.http(request.method!, `${FORWARD_AUTH_PREFIX}{name}`, headers);
-      const decision = await limiter.check(asked);
-      const proxy = decision.allowed ? undefined : proxyAsClient(endpoint, headers);
-      if (proxy && asked.key.includes(proxy))
-        context.node.control.problems.recur("forward-auth", "proxy", proxyDeniedMessage(proxy));
-      const answer = buildAnswer(context, endpoint, asked, decision, headers.accept);
+      const decision = await limiter.check(checkRequest);
+      if (!decision.allowed) reportIfProxyIsDenied(context, endpoint, request, checkRequest.key);
+
+      const answer = buildAnswer(context, endpoint, checkRequest, decision, headers.accept);
       endSpan?.(answer.status, decision);
-      observe(timers.now() - startedMs);
+      observeDuration(timers.now() - startedMs);
       return answer;
     },
   };
 }
 
-function authorizedEndpoint(
+/** Returns the endpoint of the path, if the proxy may check its policy. */
+function authorize(
   { access }: FrontendContext,
   endpointOf: EndpointLookup,
   request: IncomingMessage,
 ): ForwardAuthEndpoint {
   const { socket, headers } = request;
-  // Not Authorization: proxies pass on that header of their client.
+  // The token has its own header, because proxies pass on their client's Authorization.
   const token = headers["tidegate-token"];
+
   try {
-    const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
+    const caller = access.identify(socket, { authorization: token ? `Bearer ${token}` : token });
+
     const name = pathOf(request).slice(FORWARD_AUTH_PREFIX.length);
     const endpoint = endpointOf(name);
-    if (endpoint === undefined)
+    if (endpoint === undefined) {
       throw new ProblemError(
         "not-found",
         `There is no forward auth endpoint ${show(name)}. Add it to "forwardAuth" in the configuration.`,
       );
+    }
+
     access.require(caller, CALLS.check.permission, endpoint.policy);
     return endpoint;
   } catch (error) {
@@ -91,24 +102,38 @@ function choosePlan(
   request: IncomingMessage,
 ): string | undefined {
   if (planHeader === undefined) return plan;
+
   const { policies, problems } = node.control;
-  const named = request.headers[planHeader.toLowerCase()]?.toString();
-  if (named && Object.hasOwn(policies.byName.get(policy)?.definition.plans ?? {}, named))
-    return named;
-  if (named || plan === undefined) {
-    const path = pathOf(request);
-    const wrong = named
-      ? `${show(named)} in ${planHeader}, which is not a plan of ${policy}`
-      : `no ${planHeader}`;
-    const instead =
-      plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
-    problems.recur(
-      "forward-auth",
-      `${path} ${Boolean(named)}`,
-      `${path} received ${wrong}; ${instead}`,
-    );
-  }
+  const sent = request.headers[planHeader.toLowerCase()]?.toString();
+  const plans = policies.byName.get(policy)?.definition.plans ?? {};
+  if (sent && Object.hasOwn(plans, sent)) return sent;
+  // A missing header is normal if the endpoint has a default plan.
+  if (!sent && plan !== undefined) return plan;
+
+  const path = pathOf(request);
+  const received = sent
+    ? `${show(sent)} in ${planHeader}, which is not a plan of ${policy}`
+    : `no ${planHeader}`;
+  const effect = plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
+  problems.recur(
+    "forward-auth",
+    `${path} ${Boolean(sent)}`,
+    `${path} received ${received}; ${effect}`,
+  );
   return plan;
+}
+
+/** If the denied key has a proxy's address, all clients behind that proxy share one limit. */
+function reportIfProxyIsDenied(
+  { node }: FrontendContext,
+  endpoint: ForwardAuthEndpoint,
+  request: IncomingMessage,
+  key: string,
+): void {
+  const proxy = findProxyCountedAsClient(endpoint, request.headers);
+  if (proxy && key.includes(proxy)) {
+    node.control.problems.recur("forward-auth", "proxy", proxyDeniedMessage(proxy));
+  }
 }
 
 function buildAnswer(
@@ -122,6 +147,7 @@ function buildAnswer(
   const headers = { "Cache-Control": "no-store", ...limits };
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
   if (decision.allowed) return { status: 200, body: "", headers, result: decision };
+
   const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
   const status = problem.status === 429 ? deniedStatus : problem.status;
   if (wantsPage(accept)) {

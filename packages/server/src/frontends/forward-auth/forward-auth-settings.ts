@@ -29,13 +29,14 @@ const keyPart = text(
   { examples: ["ip", "path", "method", "header:X-Api-Key"] },
 );
 
-/** A repeated header could make the key too long. */
+/** The parts of a key, in lower case. Repeats are dropped, because a repeated header could make the key too long. */
 const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
   ...new Set(parts.map((part) => part.toLowerCase() as KeyPart)),
 ]);
 
 const ranges = list(checkedText(validateProxyRange), "a list of at least one IP range", { min: 1 });
-const proxies = either((input) => !Array.isArray(input), whole(0, 16), ranges);
+const MAX_HOPS = 16;
+const proxies = either((input) => !Array.isArray(input), whole(0, MAX_HOPS), ranges);
 
 const endpoint = section(
   {

@@ -18,14 +18,17 @@ export function startGrpcServer(
   const offered = [createRateLimiterService(context), ...context.grpcServices];
   const health = createHealthService(offered.map(({ name }) => name));
   readiness.watch(health.set);
+
   const services = [...offered, health];
   const protoFiles = [...new Set(services.map(({ protoFile }) => protoFile))];
   for (const protoFile of protoFiles) loadProto(protoFile);
+
   const methods = new Map(createReflectionMethods(unexpected, protoFiles));
   for (const service of services) {
     for (const [name, method] of Object.entries(service.methods))
       methods.set(`/${service.name}/${name}`, method);
   }
+
   return startHttp2Server(
     {
       ...context,

@@ -1,5 +1,5 @@
 // POST /v1/batch, the route of the clients: several calls of the limiter in one request, each with its own result
-// or problem. The response also has the policies, which a client needs for headers and for its fallback.
+// or problem. The response also has the catalog of policies, which a client needs for headers and for its fallback.
 
 import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
@@ -12,12 +12,12 @@ import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../ca
 import { readJson } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
 import { buildCatalog, catalog, withLimits } from "./catalog.ts";
-import { headersOf, isDecision, type LimiterRoute } from "./limiter-routes.ts";
+import { isDecision, type LimiterRoute, rateLimitHeadersOf } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
 
 /** With a shorter timeout, a client would take the wait for a permit for an outage, and might allow the request. */
-const PATIENT_MS = 200;
+const MIN_TIMEOUT_TO_WAIT_MS = 200;
 
 type AnyCall = ServiceCall<CallInput, Promise<unknown>>;
 
@@ -43,20 +43,20 @@ const batchBody = resource("BatchRequest", {
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
   timeoutMs: optionalOf(
     v.number("a number"),
-    `The caller's timeout. From ${PATIENT_MS} on, guard waits up to 50 ms for a permit`,
+    `The caller's timeout. From ${MIN_TIMEOUT_TO_WAIT_MS} on, guard waits up to 50 ms for a permit`,
   ),
 });
 
-const batchAnswer = v.strictObject({
+const anyObject = about(
+  v.custom<object>(() => true),
+  { type: "object" },
+);
+
+const callOutcome = v.strictObject({
   result: optionalOf(v.unknown(), "The return value of the library's method"),
   overrides: v.optional(
     listOf(
-      v.nullable(
-        about(
-          v.custom<object>(() => true),
-          { type: "object" },
-        ),
-      ),
+      v.nullable(anyObject),
       "For each request: the limits of its key's override, or its own, as describe() of the library returns " +
         "them, or null. Absent if all are null.",
     ),
@@ -66,6 +66,9 @@ const batchAnswer = v.strictObject({
   denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
 });
 
+type BatchItem = v.InferOutput<typeof batchItem>;
+type BatchOptions = Omit<v.InferOutput<typeof batchBody>, "calls">;
+
 export const BATCH_ROUTE: LimiterRoute = {
   summary: "Make several calls in one request",
   description:
@@ -74,65 +77,85 @@ export const BATCH_ROUTE: LimiterRoute = {
   body: batchBody,
   maxBytes: MAX_CALL_BYTES,
   response: resource("BatchResponse", {
-    answers: listOf(batchAnswer),
+    answers: listOf(callOutcome),
     catalog: v.optional(catalog),
   }),
+
   async answer(input, caller, context) {
     const { calls, catalogVersion, ...options } = readJson(batchBody, input);
-    let total = 0;
-    for (const requests of calls.map((call) => call.body?.requests))
-      total += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
+    const total = countRequests(calls);
     if (total > MAX_BATCH)
       throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
-    const answers = await Promise.all(calls.map((call) => run(context, caller, call, options)));
+
+    const answers = await Promise.all(calls.map((call) => runItem(context, caller, call, options)));
+
     const current = buildCatalog(context.node.control.policies.inForce, caller);
-    const isKnown = current.version === catalogVersion;
-    const catalog = isKnown ? undefined : withLimits(current, context.limiter);
+    const isUpToDate = current.version === catalogVersion;
+    const catalog = isUpToDate ? undefined : withLimits(current, context.limiter);
     return { status: 200, body: JSON.stringify({ answers, catalog }) };
   },
 };
 
-async function run(
+function countRequests(calls: readonly BatchItem[]): number {
+  let total = 0;
+  for (const { body } of calls) {
+    total += Array.isArray(body?.requests) ? Math.max(body.requests.length, 1) : 1;
+  }
+  return total;
+}
+
+/** Never rejects: an error becomes the `problem` of this call alone. */
+async function runItem(
   context: FrontendContext,
   caller: Caller,
-  { method, body }: v.InferOutput<typeof batchItem>,
-  { ready = false, timeoutMs = 0 }: Omit<v.InferOutput<typeof batchBody>, "calls">,
-): Promise<v.InferOutput<typeof batchAnswer>> {
+  { method, body }: BatchItem,
+  { ready: wantsHeaders = false, timeoutMs = 0 }: BatchOptions,
+): Promise<v.InferOutput<typeof callOutcome>> {
   const { limiter, unexpected } = context;
   try {
-    const call = method === "guard" ? guardCall(limiter, body, timeoutMs) : METHODS.get(method);
+    const call =
+      method === "guard" ? chooseGuardCall(limiter, body, timeoutMs) : METHODS.get(method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
+
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
-    if (ready && isDecision(result)) {
+
+    if (wantsHeaders && isDecision(result)) {
       const denial = result.allowed ? undefined : denialProblem(result);
-      return { result, headers: { ...headersOf(limiter, result, input) }, denial };
+      return { result, headers: { ...rateLimitHeadersOf(limiter, result, input) }, denial };
     }
-    const overrides = requestsOf(input).map((request) => {
-      try {
-        const description = limiter.describe(request.policy ?? "", request.key, request);
-        // A client cannot describe the limits that a request brings along.
-        if (request.limits !== undefined) return description;
-        return description === limiter.describe(description.name, undefined, request)
-          ? null
-          : description;
-      } catch {
-        // A reload has removed the plan of a reservation. The call is done all the same.
-        return null;
-      }
-    });
+
+    // The client builds the headers itself, so it needs any limits that its catalog lacks.
+    const overrides = requestsOf(input).map((request) => describeIfNotInCatalog(limiter, request));
     return overrides.some((override) => override !== null) ? { result, overrides } : { result };
   } catch (error) {
     return { problem: toProblemError(error, unexpected).details };
   }
 }
 
-function guardCall(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
+/** Describes the limits of a request if they are its own, or those of its key's override. Otherwise returns null. */
+function describeIfNotInCatalog(limiter: Limiter, request: CheckRequest): object | null {
   try {
+    const description = limiter.describe(request.policy ?? "", request.key, request);
+    if (request.limits !== undefined) return description;
+
+    // Descriptions are cached, so a key without an override gets the same object as its policy or plan.
+    const withoutKey = limiter.describe(description.name, undefined, request);
+    return description === withoutKey ? null : description;
+  } catch {
+    // A reload has removed the plan of a reservation. The call has succeeded all the same.
+    return null;
+  }
+}
+
+/** "guard" is the call of a middleware: a reservation if the limits have permits, and otherwise a check. */
+function chooseGuardCall(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
+  try {
+    // The body has not been validated yet, so describe() may throw.
     const request = body as CheckRequest;
     const { limits } = limiter.describe(request.policy ?? "", request.key, request);
     if (!hasTrait(limits, "holdsPermits")) return CALLS.check;
-    return timeoutMs < PATIENT_MS ? CALLS.reserve : RESERVE_SOON;
+    return timeoutMs < MIN_TIMEOUT_TO_WAIT_MS ? CALLS.reserve : RESERVE_SOON;
   } catch {
     // The check reports the mistake, after it has tested the permissions.
     return CALLS.check;

@@ -1,4 +1,5 @@
-// The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
+// The catalog: the policies as a client receives them, for its headers and its fallback. It has no overrides, because
+// their keys may be secret or personal.
 
 import { hash } from "node:crypto";
 import type { Limiter, PolicyOptions } from "tidegate";
@@ -26,56 +27,85 @@ export const catalog = resource(
   "The policies for which the caller has a permission, without overrides. Absent if catalogVersion is current.",
 );
 
-type Catalog = v.InferOutput<typeof catalog>;
+interface Catalog {
+  /** A hash of the rest, so nodes with equal policies have the same version. */
+  readonly version: string;
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly defaultPolicy: string | undefined;
+  readonly region: string | undefined;
+}
 
-const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog: Catalog }>();
+const VERSION_LENGTH = 16;
 
-/** Returns the policies for which the caller has a permission. Nodes with equal policies return the same `version`. */
-export function buildCatalog(set: PolicySet, caller: Caller): Catalog {
-  const known = catalogs.get(caller);
-  if (known?.set === set) return known.catalog;
-  const created = createCatalog(set, caller);
-  catalogs.set(caller, { set, catalog: created });
+/** The last catalog of each caller. It is valid until the policies are replaced. */
+const cache = new WeakMap<Caller, { readonly policySet: PolicySet; readonly catalog: Catalog }>();
+
+/** Returns the policies for which the caller has any permission. */
+export function buildCatalog(policySet: PolicySet, caller: Caller): Catalog {
+  const cached = cache.get(caller);
+  if (cached?.policySet === policySet) return cached.catalog;
+
+  const created = createCatalog(policySet, caller);
+  cache.set(caller, { policySet, catalog: created });
   return created;
 }
 
 /** Adds the limits as plain numbers, for clients that cannot read the form of the configuration file. */
-export function withLimits(known: Catalog, limiter: Limiter): Catalog {
-  const limits = Object.entries(known.policies).map(([name, policy]) => {
-    const options = policy as PolicyOptions;
-    const describe = (plan?: string) => {
-      const written = writtenLimits(name, options, { plan });
-      return limiter.describe(name, undefined, { plan }).limits.map((limit, index) => {
-        const { name: id, start }: { name?: string | undefined; start?: unknown } = written[index]!;
-        return { ...limit, id, start };
-      });
-    };
-    const plans = Object.keys(options.plans ?? {}).flatMap((plan) => {
-      try {
-        return [[plan, describe(plan)]];
-      } catch {
-        // Under gossip, only an override can choose a plan.
-        return [];
-      }
-    });
-    return [name, { ...Object.fromEntries(plans), "": describe() }];
-  });
-  return { ...known, limits: Object.fromEntries(limits) };
+export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeof catalog> {
+  const limits = Object.entries(base.policies).map(([name, options]) => [
+    name,
+    describePlans(limiter, name, options),
+  ]);
+  return { ...base, limits: Object.fromEntries(limits) };
 }
 
-function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller) {
-  const names = Object.keys(policies).filter((name) =>
-    PERMISSIONS.some((permission) => caller.may(permission, name)),
-  );
+/** Returns the limits of a policy by plan. The name "" stands for no plan. */
+function describePlans(limiter: Limiter, name: string, options: PolicyOptions): object {
+  const describe = (plan: string | undefined) => {
+    const written = writtenLimits(name, options, { plan });
+    return limiter.describe(name, undefined, { plan }).limits.map((limit, index) => {
+      const configured: { name?: string | undefined; start?: unknown } | undefined = written[index];
+      return { ...limit, id: configured?.name, start: configured?.start };
+    });
+  };
+
+  const byPlan = new Map<string, object>();
+  for (const plan of Object.keys(options.plans ?? {})) {
+    try {
+      byPlan.set(plan, describe(plan));
+    } catch {
+      // Under gossip, only an override can choose a plan, so the limiter rejects it here.
+    }
+  }
+  byPlan.set("", describe(undefined));
+  return Object.fromEntries(byPlan);
+}
+
+function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller): Catalog {
+  const visible = Object.keys(policies)
+    .filter((name) => PERMISSIONS.some((permission) => caller.may(permission, name)))
+    .sort();
   const content = {
-    policies: Object.fromEntries(names.sort().map((name) => [name, define(policies[name]!)])),
-    defaultPolicy: names.find((name) => name === defaultPolicy),
+    policies: Object.fromEntries(visible.map((name) => [name, pickClientOptions(policies[name]!)])),
+    defaultPolicy: visible.find((name) => name === defaultPolicy),
     region,
   };
-  return { version: hash("sha256", JSON.stringify(content)).slice(0, 16), ...content };
+
+  const version = hash("sha256", JSON.stringify(content)).slice(0, VERSION_LENGTH);
+  return { version, ...content };
 }
 
-function define(policy: PolicyOptions) {
+/** An option that the policy lacks is undefined in the result, and so absent from its JSON. */
+function pickClientOptions(policy: PolicyOptions): PolicyOptions {
   const { limits, plans, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
-  return { limits, plans, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
+  return {
+    limits,
+    plans,
+    shadow,
+    nearLimit,
+    blockFor,
+    idTtl,
+    onStoreFailure,
+    regions,
+  } as PolicyOptions;
 }

@@ -3,7 +3,7 @@
 import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { type Timers, within } from "tidegate-control/base";
-import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
+import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
@@ -12,7 +12,7 @@ import type { FrontendContext, OpenFrontend } from "../frontend.ts";
 import { createHttpRouter } from "./routes.ts";
 
 /** While the service stops, connections stay open this long for requests that are already on their way. */
-const LEAVE_MS = 200;
+const LINGER_MS = 200;
 const KEEP_ALIVE_MS = 72_000;
 
 /**
@@ -27,19 +27,23 @@ export async function startHttpServer(
   const router = createHttpRouter(context);
   const tcp = createServer(context, router);
   const address = await listen(tcp.server, port);
-  const all = [tcp];
+  const listeners = [tcp];
+
   if (socket !== undefined) {
     const unix = createServer({ ...context, secure: undefined }, router);
-    await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
+    try {
+      await listenOnSocket(unix.server, socket);
+    } catch (error) {
       await tcp.drain(0);
       throw error;
-    });
-    all.push(unix);
+    }
+    listeners.push(unix);
   }
+
   return {
     address,
     async drain(graceMs) {
-      await Promise.all(all.map((listener) => listener.drain(graceMs)));
+      await Promise.all(listeners.map((listener) => listener.drain(graceMs)));
     },
   };
 }
@@ -48,15 +52,17 @@ export async function startHttpServer(
 export function createServer(context: FrontendContext, router: RequestListener) {
   const server = createWebServer(context, router, { keepAliveTimeout: KEEP_ALIVE_MS });
   server.on("clientError", answerClientError);
+
   let closed: Promise<void> | undefined;
   return {
     server,
     /**
-     * Closes each connection after its next response. After 200 ms, or after `graceMs` if that is less, it closes all
-     * connections without a whole request.
+     * With a grace period, it finishes the requests that have arrived, or arrive within LINGER_MS. A later call with a
+     * `graceMs` of 0 closes whatever is left. Both resolve when the last connection is closed.
      */
     async drain(graceMs: number): Promise<void> {
-      if (graceMs > 0) await leave(server, Math.min(graceMs, LEAVE_MS), context.timers);
+      if (graceMs > 0) await stopListening(server, Math.min(graceMs, LINGER_MS), context.timers);
+
       closed ??= new Promise((resolve) => server.close(() => resolve()));
       if (graceMs > 0) server.closeUnlessAnswering();
       else server.closeAllConnections();
@@ -69,19 +75,26 @@ export function createServer(context: FrontendContext, router: RequestListener) 
  * Stops listening. Resolves when all connections are closed, or after `graceMs`. Until then, open connections still
  * answer a request that is already on its way. If they were closed immediately, its caller would get a reset.
  */
-function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<boolean> {
+function stopListening(server: HttpListener, graceMs: number, timers: Timers): Promise<boolean> {
   // Not server.close(): for HTTP, it closes idle connections immediately.
   const closed = new Promise((resolve) => Server.prototype.close.call(server, resolve));
   return within(graceMs, timers, closed);
 }
 
-const CLIENT_ERRORS: Readonly<Record<string, readonly [ProblemName, string]>> = {
-  HPE_HEADER_OVERFLOW: [
-    "header-too-large",
-    `The header may have ${MAX_HEADER_BYTES} bytes at most.`,
-  ],
-  ERR_HTTP_REQUEST_TIMEOUT: ["request-timeout", "The request did not arrive in time."],
-};
+/** Translates an error code of node:http. */
+function toProblem(code: string | undefined): ProblemError {
+  switch (code) {
+    case "HPE_HEADER_OVERFLOW":
+      return new ProblemError(
+        "header-too-large",
+        `The header may have ${MAX_HEADER_BYTES} bytes at most.`,
+      );
+    case "ERR_HTTP_REQUEST_TIMEOUT":
+      return new ProblemError("request-timeout", "The request did not arrive in time.");
+    default:
+      return new ProblemError("invalid-request", "The request is not valid HTTP.");
+  }
+}
 
 /** Answers a request that node:http rejected. There is no response object, so it writes to the socket and closes it. */
 function answerClientError(error: Error & { readonly code?: string }, socket: Socket): void {
@@ -90,11 +103,8 @@ function answerClientError(error: Error & { readonly code?: string }, socket: So
     socket.destroy();
     return;
   }
-  const [name, detail] = CLIENT_ERRORS[error.code ?? ""] ?? [
-    "invalid-request",
-    "The request is not valid HTTP.",
-  ];
-  const problem = new ProblemError(name, detail).details;
+
+  const problem = toProblem(error.code).details;
   const body = JSON.stringify(problem);
   socket.write(
     `HTTP/1.1 ${problem.status} ${problem.title}\r\nConnection: close\r\n` +

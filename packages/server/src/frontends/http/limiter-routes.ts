@@ -1,4 +1,4 @@
-// The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
+// The routes under /v1: one for each call of the limiter, with its JSON encoding and its text for the OpenAPI document.
 
 import {
   type CheckRequest,
@@ -20,7 +20,7 @@ import type { FrontendContext } from "../frontend.ts";
 export interface LimiterRoute {
   readonly summary: string;
   readonly description?: string;
-  /** Undefined if the calls in the body have their own. */
+  /** Undefined for a batch, whose calls each need their own permission. */
   readonly permission?: Permission;
   /** Set for a GET request. Other routes take `body` by POST. */
   readonly query?: GenericSchema;
@@ -45,7 +45,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
     description:
       "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
       "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
-    takes: true,
+    explainsDenials: true,
   }),
   "check-each": route(CALLS.checkEach, (decisions) => toJson({ decisions }), results.decisions, {
     summary: "Decide several requests separately, in order",
@@ -70,7 +70,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   reserve: route(CALLS.reserve, toJson, results.reservation, {
     summary: "Take an estimated cost, and hold the permits of concurrency limits, until /v1/settle",
     description: "If a reservation is not settled within its ttl, the estimate stays charged.",
-    takes: true,
+    explainsDenials: true,
   }),
   settle: route(CALLS.settle, toJson, results.settlement, {
     summary: "Release the permits of a reservation, and replace its estimate with the true cost",
@@ -99,28 +99,32 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
 
 interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "description" | "maxBytes"> {
   readonly query?: GenericSchema<unknown, Input>;
-  /** Whether the call takes units. Its denials then have problem details. */
-  readonly takes?: true;
+  /** Set if the call takes units. Its denials then have problem details to pass on to the denied client. */
+  readonly explainsDenials?: true;
 }
 
+/** @param write encodes the result as JSON, which must fit the schema `response`. */
 function route<Input extends CallInput, Result>(
   call: ServiceCall<Input, Promise<Result>>,
   write: (result: Result) => string,
   response: GenericSchema,
   options: RouteOptions<Input>,
 ): LimiterRoute {
-  const { query, takes } = options;
+  const { query, explainsDenials } = options;
   return {
     ...options,
     permission: call.permission,
     body: call.input,
     response,
-    async answer(given, caller, context) {
-      const input = query ? readQuery(query, given as string) : readJson(call.input, given);
+    async answer(rawInput, caller, context) {
+      const input = query ? readQuery(query, String(rawInput)) : readJson(call.input, rawInput);
       const result = await runCall(context, caller, call, input);
       if (!isDecision(result)) return { status: 200, body: write(result), result };
-      const headers = headersOf(context.limiter, result, input);
-      if (result.allowed || !takes) return { status: 200, body: write(result), headers, result };
+
+      const headers = rateLimitHeadersOf(context.limiter, result, input);
+      if (result.allowed || !explainsDenials)
+        return { status: 200, body: write(result), headers, result };
+
       const instance = context.node.denialId(result, findRequest(result, input));
       const problem = { ...denialProblem(result), instance };
       return { status: 200, body: write({ ...result, problem }), headers, result };
@@ -128,18 +132,20 @@ function route<Input extends CallInput, Result>(
   };
 }
 
-export function headersOf(limiter: Limiter, decision: Decision, input: CallInput) {
+export function rateLimitHeadersOf(limiter: Limiter, decision: Decision, input: CallInput) {
   const description = describeDecision(limiter, decision, findRequest(decision, input));
   return rateLimitHeaders(decision, description);
 }
 
 export function isDecision(result: unknown): result is Decision {
-  return typeof result === "object" && "allowed" in result!;
+  return typeof result === "object" && result !== null && "allowed" in result;
 }
 
 /** Finds the request that a decision belongs to. */
 function findRequest(decision: Decision, input: CallInput): CheckRequest {
   if (input.requests === undefined) return input as CheckRequest;
+
+  // A decision may have the hash of a long key, so both keys are compared in that form.
   const counted = countedKey(decision.key);
   const request = input.requests.find(({ policy = decision.policy, key }) => {
     return policy === decision.policy && countedKey(key) === counted;

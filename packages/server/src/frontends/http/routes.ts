@@ -20,20 +20,21 @@ const CLIENT_LEFT = 499;
 const OPENAPI = new URL("../../../openapi.json", import.meta.url);
 
 export function createHttpRouter(context: FrontendContext): RequestListener {
-  // One string for all responses: a client may ask a thousand times and read none.
-  let document: Promise<string> | undefined;
+  const v1Routes = Object.entries(V1_ROUTES).map(([name, route]) => [
+    `/v1/${name}`,
+    buildRoute(context, name, route),
+  ]);
+
+  // All responses share one string, because a client may ask a thousand times and read none of them.
+  let openApiDocument: Promise<string> | undefined;
+
   const routes = {
     ...context.httpRoutes,
     ...createProbes(context),
-    ...Object.fromEntries(
-      Object.entries(V1_ROUTES).map(([name, route]) => [
-        `/v1/${name}`,
-        buildRoute(context, name, route),
-      ]),
-    ),
+    ...Object.fromEntries(v1Routes),
     "/openapi.json": get(async (_, response) => {
-      document ??= readFile(OPENAPI, "utf8");
-      sendBody(response, context.readiness, 200, await document);
+      openApiDocument ??= readFile(OPENAPI, "utf8");
+      sendBody(response, context.readiness, 200, await openApiDocument);
     }),
     "/admin/*": async () => {
       throw new ProblemError("not-found", "The admin API is on the admin port, by default 8082.");
@@ -48,25 +49,29 @@ function buildRoute(
   { query, maxBytes, answer }: LimiterRoute,
 ): AnsweringRoute {
   const { access, tracing, timers, metrics, unexpected } = context;
-  const observe = metrics.timer("http", name);
+  const observeDuration = metrics.timer("http", name);
+
   return {
     method: query ? "GET" : "POST",
     async answer(request) {
       const { socket, headers } = request;
       const caller = access.identify(socket, headers);
       const endSpan = tracing?.http(request.method!, `/v1/${name}`, headers);
+
+      // The duration excludes the upload of the body, and is not recorded if the body cannot be read.
       let startedMs: number | undefined;
-      let written: HttpAnswer;
+      let response: HttpAnswer;
       try {
         const input = query ? queryOf(request) : await receiveJson(request, maxBytes);
         startedMs = timers.now();
-        written = await answer(input, caller, context);
+        response = await answer(input, caller, context);
       } catch (error) {
-        written = problemAnswer(error, unexpected);
+        response = problemAnswer(error, unexpected);
       }
-      if (startedMs !== undefined) observe(timers.now() - startedMs);
-      endSpan?.(socket.writable ? written.status : CLIENT_LEFT, written.result);
-      return written;
+
+      if (startedMs !== undefined) observeDuration(timers.now() - startedMs);
+      endSpan?.(socket.writable ? response.status : CLIENT_LEFT, response.result);
+      return response;
     },
   };
 }
