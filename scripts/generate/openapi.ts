@@ -103,11 +103,11 @@ const json = (schema: Json, example?: unknown) => ({ "application/json": { schem
 
 /** Returns a response for each status of a problem, by its name. */
 function problemResponses(components: Components): Record<string, Json> {
-  const byStatus = Map.groupBy(Object.values(PROBLEMS), ([status]) => status);
+  const byStatus = Map.groupBy(Object.values(PROBLEMS), ({ status }) => status);
   const content = { [PROBLEM_TYPE]: { schema: components.of(problemDetails) } };
   return Object.fromEntries(
     Array.from(byStatus, ([status, all]) => {
-      const description = all.map(([, , title]) => `${title}.`).join(" ");
+      const description = all.map(({ title }) => `${title}.`).join(" ");
       return [`Problem${status}`, { description, content }];
     }),
   );

@@ -13,17 +13,18 @@ const VALUES_PER_PIECE = 1_000;
 /** Sends an object. A large list or object in it is sent empty, and later pieces fill it. */
 export function sendPieces(port: MessagePort, container: object, path: string[] = []): void {
   let entries: [string, unknown][] = [];
-  let count = 0;
+  let valuesInPiece = 0;
   for (const key of Object.keys(container)) {
     const value = (container as Container)[key];
     const valueCount = countValues(value);
     const isLarge = valueCount > VALUES_PER_PIECE;
-    entries.push([key, isLarge ? (Array.isArray(value) ? [] : {}) : value]);
-    count += valueCount;
-    if (count <= VALUES_PER_PIECE) continue;
+    entries.push([key, isLarge ? emptyLike(value) : value]);
+    valuesInPiece += valueCount;
+    if (valuesInPiece <= VALUES_PER_PIECE) continue;
+
     port.postMessage([path, entries] satisfies Piece);
     entries = [];
-    count = 0;
+    valuesInPiece = 0;
     if (isLarge) sendPieces(port, value as object, [...path, key]);
   }
   port.postMessage([path, entries] satisfies Piece);
@@ -35,20 +36,28 @@ export function* receivePieces(port: MessagePort): Steps<object> {
   for (let piece = receiveMessageOnPort(port); piece; piece = receiveMessageOnPort(port)) {
     const [path, entries] = piece.message as Piece;
     const container = path.reduce((outer, key) => outer[key] as Container, whole);
-    for (const [key, value] of entries) {
-      if (Array.isArray(container)) container.push(value);
-      // An assignment would not create the key "__proto__".
-      else
-        Object.defineProperty(container, key, {
-          value,
-          enumerable: true,
-          writable: true,
-          configurable: true,
-        });
-    }
+    for (const [key, value] of entries) addEntry(container, key, value);
     yield;
   }
   return whole;
+}
+
+function addEntry(container: Container, key: string, value: unknown): void {
+  if (Array.isArray(container)) {
+    container.push(value);
+  } else {
+    // An assignment would not create the key "__proto__".
+    Object.defineProperty(container, key, {
+      value,
+      enumerable: true,
+      writable: true,
+      configurable: true,
+    });
+  }
+}
+
+function emptyLike(value: unknown): object {
+  return Array.isArray(value) ? [] : {};
 }
 
 function countValues(value: unknown): number {

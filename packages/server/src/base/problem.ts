@@ -9,22 +9,38 @@ export const PROBLEM_TYPE = "application/problem+json";
 
 /** All kinds of problems, with their HTTP status, their gRPC status and their title. */
 export const PROBLEMS = {
-  "invalid-request": [400, "invalidArgument", "The request is not valid"],
-  unauthenticated: [401, "unauthenticated", "The caller is not identified"],
-  forbidden: [403, "permissionDenied", "The caller lacks the permission"],
-  "unknown-policy": [404, "notFound", "There is no such policy"],
-  "not-found": [404, "notFound", "The path or the resource does not exist"],
-  "method-not-allowed": [405, "unimplemented", "The path does not support this method"],
-  "request-timeout": [408, "deadlineExceeded", "The request took too long to arrive"],
-  conflict: [409, "aborted", "The change conflicts with the current state"],
-  "not-stored": [503, "unavailable", "The change could not be stored"],
-  "body-too-large": [413, "resourceExhausted", "The body is too large"],
-  "unsupported-media-type": [415, "invalidArgument", "The body's type is not supported"],
-  "header-too-large": [431, "resourceExhausted", "The request's header is too large"],
-  "internal-error": [500, "internal", "The service failed"],
-  "store-unavailable": [503, "unavailable", "The store could not decide"],
-  overloaded: [503, "unavailable", "The service is overloaded"],
-  stopping: [503, "unavailable", "The service is stopping"],
+  "invalid-request": { status: 400, grpc: "invalidArgument", title: "The request is not valid" },
+  unauthenticated: { status: 401, grpc: "unauthenticated", title: "The caller is not identified" },
+  forbidden: { status: 403, grpc: "permissionDenied", title: "The caller lacks the permission" },
+  "unknown-policy": { status: 404, grpc: "notFound", title: "There is no such policy" },
+  "not-found": { status: 404, grpc: "notFound", title: "The path or the resource does not exist" },
+  "method-not-allowed": {
+    status: 405,
+    grpc: "unimplemented",
+    title: "The path does not support this method",
+  },
+  "request-timeout": {
+    status: 408,
+    grpc: "deadlineExceeded",
+    title: "The request took too long to arrive",
+  },
+  conflict: { status: 409, grpc: "aborted", title: "The change conflicts with the current state" },
+  "not-stored": { status: 503, grpc: "unavailable", title: "The change could not be stored" },
+  "body-too-large": { status: 413, grpc: "resourceExhausted", title: "The body is too large" },
+  "unsupported-media-type": {
+    status: 415,
+    grpc: "invalidArgument",
+    title: "The body's type is not supported",
+  },
+  "header-too-large": {
+    status: 431,
+    grpc: "resourceExhausted",
+    title: "The request's header is too large",
+  },
+  "internal-error": { status: 500, grpc: "internal", title: "The service failed" },
+  "store-unavailable": { status: 503, grpc: "unavailable", title: "The store could not decide" },
+  overloaded: { status: 503, grpc: "unavailable", title: "The service is overloaded" },
+  stopping: { status: 503, grpc: "unavailable", title: "The service is stopping" },
 } as const;
 
 /** The last part of a problem's `type`. */
@@ -54,7 +70,7 @@ export class ProblemError extends Error {
   }
 
   get details(): v.InferOutput<typeof problemDetails> {
-    const [status, , title] = PROBLEMS[this.kind];
+    const { status, title } = PROBLEMS[this.kind];
     const type = `urn:problem-type:tidegate:${this.kind}`;
     return { type, title, status, detail: this.message, field: this.field };
   }
@@ -64,17 +80,20 @@ export class ProblemError extends Error {
 export function toProblemError(error: unknown, unexpected: (error: unknown) => void): ProblemError {
   if (error instanceof ProblemError) return error;
   if (error instanceof NotStoredError) return new ProblemError(error.kind, error.message);
+
   const { code, message = "", field } = error instanceof TidegateError ? error : {};
   if (code === "INVALID_REQUEST") return new ProblemError("invalid-request", message, field);
   if (code === "UNKNOWN_POLICY") return new ProblemError("unknown-policy", message, field);
-  if (code === "LIMITER_CLOSED")
+  if (code === "LIMITER_CLOSED") {
     return new ProblemError("stopping", "The service is stopping; try another node.");
+  }
+
   unexpected(error);
   if (code === "STORE_UNAVAILABLE") return STORE_UNAVAILABLE;
   return new ProblemError("internal-error", "Internal error; see the service's log for the cause.");
 }
 
-/** Created once, because overload answers many calls with it, and a stack trace takes longer than a decision. */
+/** Created once, because overload fails many calls with it, and a stack trace takes longer than a decision. */
 const STORE_UNAVAILABLE = new ProblemError(
   "store-unavailable",
   "The store could not decide; try again.",

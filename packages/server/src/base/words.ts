@@ -5,27 +5,30 @@ import { formatNumber } from "tidegate/internal/options";
 
 export { formatNumber };
 
+const MAX_LISTED_NAMES = 5;
+
 /**
  * Formats a duration: "812 ms", "12.3 s", "2 m 5 s". Rounds up, so that a caller who waits that long has waited enough.
  */
 export function formatDuration(milliseconds: number): string {
   if (milliseconds <= 999) return `${Math.ceil(milliseconds)} ms`;
-  if (milliseconds < 60_000) {
-    const tenths = Math.ceil(milliseconds / 100);
-    if (tenths < 600) return `${tenths / 10} s`;
-  }
+
+  const tenths = Math.ceil(milliseconds / 100);
+  if (tenths < 600) return `${tenths / 10} s`;
+
   const seconds = Math.ceil(milliseconds / 1_000);
-  const parts = [
-    [Math.floor(seconds / 86_400), "d"],
-    [Math.floor(seconds / 3_600) % 24, "h"],
-    [Math.floor(seconds / 60) % 60, "m"],
-    [seconds % 60, "s"],
-  ] as const;
-  const first = parts.findIndex(([count]) => count > 0);
-  return parts
-    .slice(first, first + 2)
-    .filter(([count]) => count > 0)
-    .map(([count, unit]) => `${count} ${unit}`)
+  const amounts = [
+    { amount: Math.floor(seconds / 86_400), unit: "d" },
+    { amount: Math.floor(seconds / 3_600) % 24, unit: "h" },
+    { amount: Math.floor(seconds / 60) % 60, unit: "m" },
+    { amount: seconds % 60, unit: "s" },
+  ];
+  // Only the largest unit and the next one are shown.
+  const largest = amounts.findIndex(({ amount }) => amount > 0);
+  return amounts
+    .slice(largest, largest + 2)
+    .filter(({ amount }) => amount > 0)
+    .map(({ amount, unit }) => `${amount} ${unit}`)
     .join(" ");
 }
 
@@ -36,8 +39,9 @@ export function formatPercent(share: number): string {
 
 /** Lists the first five names: "a, b, c, d, e and 2 more". */
 export function listFirstNames(names: readonly string[]): string {
-  const shown = names.slice(0, 5).join(", ");
-  return names.length > 5 ? `${shown} and ${names.length - 5} more` : shown;
+  const shown = names.slice(0, MAX_LISTED_NAMES).join(", ");
+  const more = names.length - MAX_LISTED_NAMES;
+  return more > 0 ? `${shown} and ${more} more` : shown;
 }
 
 /** Formats a cost: "5", or "1,200 tokens and 2 images". */
