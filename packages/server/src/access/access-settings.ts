@@ -40,16 +40,17 @@ export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
  * The permissions of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out.
  */
 export const OPEN_GRANT: Grant = { permissions: ["check", "hold"] };
-/** The same in the place of envoyproxy/ratelimit, whose HTTP port is open, but cannot lift a limit. */
+/** Their permissions under `tidegate ratelimit`. Like envoyproxy/ratelimit, it is open, but cannot lift a limit. */
 const CHECK_GRANT: Grant = { permissions: ["check"] };
 
 const ANONYMOUS_PERMISSIONS = PERMISSIONS.filter(
   (permission) => permission !== "read" && permission !== "admin",
 );
-const MIN_TOKEN = 16;
-const CALLER = "{ tokenVariable: SHOP_TOKEN, permissions: [check] }";
+const MIN_TOKEN_LENGTH = 16;
+const CALLER_EXAMPLE = "{ tokenVariable: SHOP_TOKEN, permissions: [check] }";
 
-const grant = (permissions: readonly Permission[]) => ({
+/** The keys of a grant that may have these permissions. */
+const grantEntries = (permissions: readonly Permission[]) => ({
   permissions: described(oneOrMany(word(permissions)), `some of ${permissions.join(", ")}`),
   policies: optional(
     oneOrMany(text('the name of a policy, or a prefix such as "shop-*"', /^(?!$)[\w.-]*\*?$/)),
@@ -80,11 +81,12 @@ const credentials = {
 };
 
 const caller = refine(
-  section({ ...credentials, ...grant(PERMISSIONS) }, CALLER),
+  section({ ...credentials, ...grantEntries(PERMISSIONS) }, CALLER_EXAMPLE),
   (value, report) => {
     const keys = Object.keys(credentials);
-    if (!keys.some((key) => key in value))
+    if (!keys.some((key) => key in value)) {
       report({ path: [], wrong: `must have one of ${keys.join(", ")}`, atKey: true });
+    }
   },
 );
 
@@ -94,17 +96,20 @@ const callerName = text(
 );
 
 const entries = {
-  anonymous: optional(section(grant(ANONYMOUS_PERMISSIONS), "{ permissions: [check, hold] }"), {
-    description: "the permissions of every caller, with or without credentials",
-  }),
-  callers: optional(named(callerName, caller, `{ shop: ${CALLER} }`), {
+  anonymous: optional(
+    section(grantEntries(ANONYMOUS_PERMISSIONS), "{ permissions: [check, hold] }"),
+    {
+      description: "the permissions of every caller, with or without credentials",
+    },
+  ),
+  callers: optional(named(callerName, caller, `{ shop: ${CALLER_EXAMPLE} }`), {
     default: {},
     description: "the callers by name. Each credential alone identifies its caller",
   }),
 };
 
 const schema = {
-  access: optional(section(entries, `{ callers: { shop: ${CALLER} } }`), {
+  access: optional(section(entries, `{ callers: { shop: ${CALLER_EXAMPLE} } }`), {
     reloads: true,
     description: "[callers, their tokens and their permissions](access.md)",
     otherwise: "checks are open",
@@ -117,91 +122,131 @@ type Callers = SectionOf<typeof entries>["callers"];
 
 /** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
 export function hasOwnAccess({ access }: AccessSettings): boolean {
-  return access !== undefined && ![OPEN_GRANT, CHECK_GRANT].includes(access.anonymous!);
+  if (access === undefined) return false;
+  // completeAccess fills a missing section with one of these very objects, so their identity tells it apart.
+  return access.anonymous !== OPEN_GRANT && access.anonymous !== CHECK_GRANT;
 }
 
 export const accessFeature = {
   schema,
-  complete({ access }, loading) {
-    const callers = readTokens(access?.callers ?? {}, loading);
-    const admin = readAdminToken(callers, loading);
-    const anonymous = loading.sources.translated ? CHECK_GRANT : OPEN_GRANT;
-    if (access === undefined && admin === undefined && anonymous === OPEN_GRANT) return {};
-    return { access: { ...(access ?? { anonymous }), callers: { ...callers, ...admin } } };
-  },
+  complete: completeAccess,
   check({ access, policies }, loading) {
-    for (const [name, { certificate }] of Object.entries(access?.callers ?? {})) {
-      if (certificate === undefined || loading.isSet("tls.clientCa")) continue;
-      const wrong =
-        "needs tls.clientCa: set it to the certificate file of the CA that signs client certificates";
-      loading.report(["access", "callers", name, "certificate"], { wrong });
-    }
-    if (loading.isSet("envoy.xds") || loading.isSet("applications")) return;
-    const names = Object.keys(policies);
-    for (const [name, settings] of Object.entries({
-      ...access?.callers,
-      anonymous: access?.anonymous,
-    })) {
-      for (const pattern of settings?.policies ?? []) {
-        const { may } = createCaller(name, [{ permissions: ["check"], policies: [pattern] }]);
-        if (names.some((policy) => may("check", policy))) continue;
-        const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
-        loading.unused.push(
-          describeProblem({ path: [], sentence, remedy: didYouMean(pattern, names) }),
-        );
-      }
-    }
+    checkCertificateCallers(access?.callers ?? {}, loading);
+
+    // With xDS or applications, further policies arrive at run time.
+    const hasAllPolicies = !loading.isSet("envoy.xds") && !loading.isSet("applications");
+    if (hasAllPolicies) warnOfUnmatchedPatterns(access, Object.keys(policies), loading);
   },
 } satisfies Feature<AccessSettings & { readonly policies: object }>;
 
-/** Adds the hashes of the tokens in variables. Reports a credential that two callers have. */
-function readTokens(callers: Callers, loading: Loading): Callers {
-  const owners = new Map<string, string>();
-  const read = Object.entries(callers).map(([name, settings]) => {
+/** Adds the tokens from the environment, and the default permissions of anonymous callers. */
+function completeAccess({ access }: AccessSettings, loading: Loading): Partial<AccessSettings> {
+  const callers = addVariableTokens(access?.callers ?? {}, loading);
+  const admin = readAdminToken(callers, loading);
+  const anonymous = loading.sources.translated ? CHECK_GRANT : OPEN_GRANT;
+
+  const isDefault = access === undefined && admin === undefined && anonymous === OPEN_GRANT;
+  if (isDefault) return {};
+  return { access: { ...(access ?? { anonymous }), callers: { ...callers, ...admin } } };
+}
+
+function checkCertificateCallers(callers: Callers, loading: Loading): void {
+  if (loading.isSet("tls.clientCa")) return;
+
+  const wrong =
+    "needs tls.clientCa: set it to the certificate file of the CA that signs client certificates";
+  for (const [name, { certificate }] of Object.entries(callers)) {
+    if (certificate !== undefined)
+      loading.report(["access", "callers", name, "certificate"], { wrong });
+  }
+}
+
+function warnOfUnmatchedPatterns(
+  access: AccessSettings["access"],
+  policyNames: string[],
+  loading: Loading,
+): void {
+  const grants = { ...access?.callers, anonymous: access?.anonymous };
+  for (const [name, grant] of Object.entries(grants)) {
+    for (const pattern of grant?.policies ?? []) {
+      if (policyNames.some((policy) => matchesPattern(pattern, policy))) continue;
+
+      const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
+      const remedy = didYouMean(pattern, policyNames);
+      loading.unused.push(describeProblem({ path: [], sentence, remedy }));
+    }
+  }
+}
+
+function matchesPattern(pattern: string, policy: string): boolean {
+  const caller = createCaller(ANONYMOUS, [{ permissions: ["check"], policies: [pattern] }]);
+  return caller.may("check", policy);
+}
+
+/** Adds the hashes of the tokens in variables to `tokenHash`. Reports each credential that two callers share. */
+function addVariableTokens(callers: Callers, loading: Loading): Callers {
+  const ownerByCredential = new Map<string, string>();
+  const completed: [string, Callers[string]][] = [];
+
+  for (const [name, settings] of Object.entries(callers)) {
     const path = ["access", "callers", name];
-    const hashes = (settings.tokenVariable ?? []).flatMap((variable) => {
-      const { hash, wrong } = readToken(loading.sources.environment[variable]);
-      if (wrong)
-        loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
-      return hash ?? [];
-    });
-    const { tokenHash = [], certificate = [] } = settings;
-    for (const [key, all] of Object.entries({ tokenHash, tokenVariable: hashes, certificate })) {
-      for (const credential of all) {
-        const owner = owners.get(credential) ?? formatPath(path);
-        if (owner === formatPath(path)) owners.set(credential, owner);
-        else
-          loading.report([...path, key], {
-            wrong: `must be unique, but ${owner} uses it too`,
-          });
+    const { tokenHash = [], tokenVariable = [], certificate = [] } = settings;
+    const variableHashes = hashVariables(tokenVariable, [...path, "tokenVariable"], loading);
+    completed.push([name, { ...settings, tokenHash: [...tokenHash, ...variableHashes] }]);
+
+    const credentialsByKey = { tokenHash, tokenVariable: variableHashes, certificate };
+    for (const [key, values] of Object.entries(credentialsByKey)) {
+      for (const credential of values) {
+        const owner = ownerByCredential.get(credential);
+        if (owner === undefined) {
+          ownerByCredential.set(credential, formatPath(path));
+        } else if (owner !== formatPath(path)) {
+          loading.report([...path, key], { wrong: `must be unique, but ${owner} uses it too` });
+        }
       }
     }
-    return [name, { ...settings, tokenHash: [...tokenHash, ...hashes] }];
-  });
-  return Object.fromEntries(read);
+  }
+  return Object.fromEntries(completed);
+}
+
+/** Returns the hashes of the valid tokens in these variables, and reports the others at `path`. */
+function hashVariables(variables: readonly string[], path: string[], loading: Loading): string[] {
+  const hashes: string[] = [];
+  for (const name of variables) {
+    const token = loading.sources.environment[name]?.trim() ?? "";
+    const problem = findTokenProblem(token);
+    if (problem === undefined) hashes.push(hashToken(token));
+    else loading.report(path, { wrong: `names ${name}, which ${problem}` });
+  }
+  return hashes;
 }
 
 /** Returns the caller "admin" if TIDEGATE_ADMIN_TOKEN is set. */
 function readAdminToken(callers: Callers, loading: Loading): Callers | undefined {
   const token = loading.sources.environment[ADMIN_TOKEN_VARIABLE]?.trim();
   if (!token) return undefined;
-  const { hash = "", wrong } = readToken(token);
-  if (wrong) loading.report(ADMIN_TOKEN_VARIABLE, { wrong });
+
+  const problem = findTokenProblem(token);
+  if (problem !== undefined) loading.report(ADMIN_TOKEN_VARIABLE, { wrong: problem });
+  const adminHash = problem === undefined ? hashToken(token) : "";
+
   for (const [name, { tokenHash }] of Object.entries(callers)) {
-    if (name !== "admin" && !tokenHash?.includes(hash)) continue;
+    if (name !== "admin" && !tokenHash?.includes(adminHash)) continue;
     const wrong = `adds the caller "admin", but access.callers.${name} has the same name or token: remove one of them`;
     loading.report(ADMIN_TOKEN_VARIABLE, { wrong }, ["access", "callers", name]);
   }
-  return { admin: { tokenHash: [hash], permissions: PERMISSIONS } };
+  return { admin: { tokenHash: [adminHash], permissions: PERMISSIONS } };
 }
 
-function readToken(value = ""): { readonly hash?: string; readonly wrong?: string } {
-  const token = value.trim();
-  if (hasPlaceholder(token)) return { wrong: `${HAS_PLACEHOLDER}; set it to the token itself` };
-  const isPrintable = /^[!-~]*$/.test(token);
-  if (isPrintable && token.length >= MIN_TOKEN) return { hash: hashToken(token) };
-  const got =
-    token === "" ? "nothing" : isPrintable ? `${token.length} of them` : "other characters";
-  const expected = `a token of at least ${MIN_TOKEN} ASCII characters without spaces`;
-  return { wrong: `must hold ${expected}, got ${got}; \`tidegate token new\` makes one` };
+/** Returns the rest of a sentence about the token's variable; undefined if the token is valid. */
+function findTokenProblem(token: string): string | undefined {
+  if (hasPlaceholder(token)) return `${HAS_PLACEHOLDER}; set it to the token itself`;
+
+  const expected = `a token of at least ${MIN_TOKEN_LENGTH} ASCII characters without spaces`;
+  const describe = (got: string) =>
+    `must hold ${expected}, got ${got}; \`tidegate token new\` makes one`;
+  if (token === "") return describe("nothing");
+  if (!/^[!-~]*$/.test(token)) return describe("other characters");
+  if (token.length < MIN_TOKEN_LENGTH) return describe(`${token.length} of them`);
+  return undefined;
 }

@@ -11,27 +11,32 @@ import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
-import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
+import type { AccessSettings } from "./access-settings.ts";
 import {
   ANONYMOUS,
   type Caller,
   createCaller,
-  includesPermission,
   LOCAL,
   PERMISSIONS,
   type Permission,
 } from "./caller.ts";
+import { CallerIndex } from "./caller-index.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import type { TlsSettings } from "./tls-settings.ts";
-import { hashToken, isSameSecret } from "./token.ts";
+import { isSameSecret } from "./token.ts";
 
 type Headers = { readonly authorization?: string | undefined };
 type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">;
 
 type Rejection = "unauthenticated" | "forbidden";
 
-const OPEN: NonNullable<AccessSettings["access"]> = { anonymous: OPEN_GRANT, callers: {} };
+/** The latest successful identification on a connection. */
+interface Identified {
+  headers: Headers;
+  readonly caller: Caller;
+}
+
 const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
 
 /** Rejects a call that lacks a token. */
@@ -58,7 +63,9 @@ export class Access {
   readonly #budget: Pick<ConnectionBudget, "trust">;
   readonly #host: string;
   readonly #needsCertificate: boolean;
-  #callers: ReturnType<typeof indexCallers>;
+  #callers: CallerIndex;
+  /** This cache saves hashing the token of each call. */
+  #lastIdentified = new WeakMap<Socket, Identified>();
 
   constructor(
     settings: StartSettings,
@@ -71,7 +78,8 @@ export class Access {
     this.#host = settings.host;
     const { clientCa, clientCertificate } = settings.tls;
     this.#needsCertificate = clientCa !== undefined && clientCertificate !== "optional";
-    this.#callers = indexCallers(settings.access);
+    this.#callers = new CallerIndex(settings.access);
+
     this.#warnIfOpen();
     metrics.add(() => [
       {
@@ -85,18 +93,20 @@ export class Access {
   /** Replaces all callers. It applies to the next call, also on open connections. */
   update({ access }: AccessSettings): void {
     const wasOpen = this.#callers.isOpen;
-    this.#callers = indexCallers(access);
+    this.#callers = new CallerIndex(access);
+    this.#lastIdentified = new WeakMap();
     if (!wasOpen) this.#warnIfOpen();
   }
 
   /** Returns the caller of a request with these headers, which must not change afterwards. */
   identify(socket: Socket, headers: Headers): Caller {
-    const { isOpen, anonymous, lastOf } = this.#callers;
+    const { isOpen, anonymous } = this.#callers;
     if (isOpen && !this.#needsCertificate) {
       this.#budget.trust(socket, RANK.anonymous);
       return anonymous;
     }
-    const last = lastOf.get(socket);
+
+    const last = this.#lastIdentified.get(socket);
     // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
     if (last?.headers === headers) return last.caller;
     const { authorization = "" } = headers;
@@ -104,63 +114,69 @@ export class Access {
       last.headers = headers;
       return last.caller;
     }
-    const caller = this.#find(
-      isOpen ? undefined : tokenIn(authorization),
-      certificateNames(socket),
-    );
-    lastOf.set(socket, { headers, caller });
+
+    const token = isOpen ? undefined : readBearerToken(authorization);
+    const caller = this.#authenticate(token, certificateNames(socket));
+    this.#lastIdentified.set(socket, { headers, caller });
     this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
     return caller;
   }
 
   /** Returns whether the calls of a connection are accepted without a token. */
   needsNoToken(socket: Socket): boolean {
-    const { allowsAnonymous, certificates } = this.#callers;
+    const { allowsAnonymous } = this.#callers;
     const names = certificateNames(socket);
     if (names === undefined) return allowsAnonymous && !this.#needsCertificate;
-    return allowsAnonymous || certificates.some(({ name }) => names.includes(name));
+    return allowsAnonymous || this.#callers.findByCertificate(names) !== undefined;
   }
 
   /** Requires the permission for the policy that would decide a request, which may be the default policy. */
-  require(caller: Caller, permission: Permission, named: string | undefined): void {
+  require(caller: Caller, permission: Permission, requested: string | undefined): void {
     if (caller.may(permission)) return;
-    const deciding = this.#resolve(named);
-    if (!caller.may(permission, deciding ?? named)) {
-      const isDefault = named === undefined || caller.may(permission, named);
+
+    const deciding = this.#findDecidingPolicy(requested);
+    if (!caller.may(permission, deciding ?? requested)) {
+      const isDefault = requested === undefined || caller.may(permission, requested);
       const policy = isDefault
         ? "the default policy, which decides requests without a known policy"
-        : `the policy ${show(named)}`;
-      throw this.#lacks(caller, `"${permission}" for ${policy}`);
+        : `the policy ${show(requested)}`;
+      throw this.#rejectForPermission(caller, `"${permission}" for ${policy}`);
     }
-    // The error of the limiter would list the policies of other callers.
+
+    // The limiter would reject it too, but its error would list the policies of other callers.
     if (deciding === undefined) {
-      throw new ProblemError("unknown-policy", `unknown policy ${show(named)}`, "policy");
+      throw new ProblemError("unknown-policy", `unknown policy ${show(requested)}`, "policy");
     }
   }
 
-  /** Returns the caller if it has the permission `read` or `admin` for at least one policy. */
+  /** Returns the caller of an admin request, if it has the permission `read` or `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
     const { isOpen, readers } = this.#callers;
-    const { authorization = "" } = request.headers;
     const caller = this.identify(request.socket, request.headers);
+
     // A page of another origin does not have the token, but the browser lends it its address and its certificate.
-    if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
+    const usedToken = !isOpen && readBearerToken(request.headers.authorization ?? "") !== undefined;
+    if (!usedToken && isCrossOrigin(request)) {
       throw this.#reject("forbidden", "Cross-origin requests to the admin API are not allowed.");
     }
+
     if (readers.has(caller)) return caller;
-    if (!isOpen && readers.size === 0 && caller.name === ANONYMOUS)
-      throw this.#needsToken(
+    if (isOpen) return this.#requireLocalAdmin(request);
+
+    if (readers.size === 0 && caller.name === ANONYMOUS) {
+      throw this.#rejectForToken(
         "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
       );
-    if (!isOpen)
-      throw this.#lacks(
-        caller,
-        request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "")
-          ? '"read" or "admin"'
-          : '"admin"',
-      );
+    }
+    const isOpenToReaders =
+      request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "");
+    throw this.#rejectForPermission(caller, isOpenToReaders ? '"read" or "admin"' : '"admin"');
+  }
+
+  #requireLocalAdmin(request: IncomingMessage): Caller {
     const reason = whyNotLocal(request);
     if (reason === undefined) return LOCAL_ADMIN;
+
     throw this.#reject(
       "forbidden",
       `Until access is configured, admin calls must come from the service's own machine, but this one ${reason}. ` +
@@ -168,57 +184,63 @@ export class Access {
     );
   }
 
-  /** A token decides before a certificate: the certificate may be that of a proxy. */
-  #find(token: string | undefined, names: readonly string[] | undefined): Caller {
-    const { anonymous, allowsAnonymous, tokens, certificates } = this.#callers;
+  /**
+   * A token takes precedence over a certificate, because the certificate may be that of a proxy.
+   * @param names the names in the client's certificate; undefined if it has no valid one.
+   */
+  #authenticate(token: string | undefined, names: readonly string[] | undefined): Caller {
     if (names === undefined && this.#needsCertificate) {
       const detail =
         "The connection needs a valid client certificate signed by the CA in tls.clientCa.";
       throw this.#reject("unauthenticated", detail);
     }
-    if (token === undefined) {
-      const known = certificates.find(({ name }) => names?.includes(name));
-      if (known !== undefined) return known.caller;
-      if (allowsAnonymous) return anonymous;
-      const unknown = names ? `, and no caller has the certificate ${show(names.join(", "))}` : "";
-      throw this.#needsToken(`The request has no token${unknown}.`);
+
+    if (token !== undefined) {
+      const caller = this.#callers.findByToken(token);
+      if (caller !== undefined) return caller;
+      throw this.#reject("unauthenticated", "The token is unknown; it may have been revoked.");
     }
-    const sent = hashToken(token);
-    const [found] = tokens.filter(({ hash }) => isSameSecret(hash, sent));
-    if (found !== undefined) return found.caller;
-    throw this.#reject("unauthenticated", "The token is unknown; it may have been revoked.");
+
+    const caller = names === undefined ? undefined : this.#callers.findByCertificate(names);
+    if (caller !== undefined) return caller;
+    if (this.#callers.allowsAnonymous) return this.#callers.anonymous;
+
+    const aboutCertificate = names
+      ? `, and no caller has the certificate ${show(names.join(", "))}`
+      : "";
+    throw this.#rejectForToken(`The request has no token${aboutCertificate}.`);
   }
 
-  /** Returns the name of the policy that decides a request; undefined if there is none. */
-  #resolve(named: string | undefined): string | undefined {
+  /** Returns undefined if the policy is unknown and there is no default. */
+  #findDecidingPolicy(requested: string | undefined): string | undefined {
     try {
       // With a key, describe() falls back to the default policy as a check does.
-      return this.#limiter.describe(named ?? "", "").name;
+      return this.#limiter.describe(requested ?? "", "").name;
     } catch {
       return undefined;
     }
   }
 
-  #lacks(caller: Caller, permission: string): ProblemError {
+  // These methods count a rejection, and return the error to throw.
+
+  #rejectForPermission(caller: Caller, permission: string): ProblemError {
+    const need = `This call needs the permission ${permission}.`;
+
     // An open service reads no token, so sending one is no remedy.
     if (this.#callers.isOpen) {
       const remedy =
         "Grant it under access in the configuration file. The dashboard and tidegate top will then need a token, " +
         "so set TIDEGATE_ADMIN_TOKEN too. See docs/access.md.";
-      return this.#reject(
-        "unauthenticated",
-        `This call needs the permission ${permission}. ${remedy}`,
-      );
+      return this.#reject("unauthenticated", `${need} ${remedy}`);
     }
-    return caller.name === ANONYMOUS
-      ? this.#needsToken(`This call needs the permission ${permission}.`)
-      : this.#reject(
-          "forbidden",
-          `The caller "${caller.name}" lacks the permission ${permission}.`,
-        );
+    if (caller.name === ANONYMOUS) return this.#rejectForToken(need);
+    return this.#reject(
+      "forbidden",
+      `The caller "${caller.name}" lacks the permission ${permission}.`,
+    );
   }
 
-  #needsToken(reason: string): ProblemError {
+  #rejectForToken(reason: string): ProblemError {
     this.rejected.unauthenticated += 1;
     return new TokenNeeded(reason);
   }
@@ -238,32 +260,7 @@ export class Access {
   }
 }
 
-function indexCallers(access = OPEN) {
-  const common = access.anonymous === undefined ? [] : [access.anonymous];
-  const all = Object.entries(access.callers).map(([name, settings]) => {
-    return { ...settings, caller: createCaller(name, [settings, ...common]) };
-  });
-  return {
-    isOpen: all.length === 0 && !hasOwnAccess({ access }),
-    allowsAnonymous: common.length > 0,
-    anonymous: createCaller(ANONYMOUS, common),
-    readers: new Set(
-      all.flatMap(({ permissions, caller }) =>
-        includesPermission(permissions, "read") ? caller : [],
-      ),
-    ),
-    tokens: all.flatMap(({ tokenHash = [], caller }) => {
-      return tokenHash.map((hash) => ({ hash, caller }));
-    }),
-    certificates: all.flatMap(({ certificate: names = [], caller }) => {
-      return names.map((name) => ({ name, caller }));
-    }),
-    /** The last caller of each connection. It saves a hash for each call. */
-    lastOf: new WeakMap<Socket, { headers: Headers; readonly caller: Caller }>(),
-  };
-}
-
-/** Other schemes are ignored: a proxy may pass on its own. */
-function tokenIn(authorization: string): string | undefined {
+/** Other schemes are ignored, because a proxy may forward its own credentials. */
+function readBearerToken(authorization: string): string | undefined {
   return /^bearer /i.test(authorization) ? authorization.slice("bearer ".length).trim() : undefined;
 }

@@ -4,7 +4,8 @@
  * - `check`: check, peek and usage.
  * - `hold`: reserve, settle, extend and refund.
  * - `choose`: `plan` and `limits` in a request, beside the permission of its call.
- * - `reset`, `block`: these calls. `reset` also allows `unblock`, and with `read` both in the admin API.
+ * - `reset`: reset and unblock. Together with `read`, it also allows these two in the admin API.
+ * - `block`: block.
  * - `read`: the GET routes of the admin API.
  * - `admin`: the whole admin API.
  */
@@ -41,24 +42,27 @@ export function includesPermission(
 
 /** Creates a caller with the permissions of all grants together. */
 export function createCaller(name: string, grants: readonly Grant[]): Caller {
-  const scopeOf = (permission: Permission) => {
-    const patterns = grants.flatMap(({ permissions, policies = ["*"] }) => {
-      return includesPermission(permissions, permission) ? policies : [];
-    });
-    const prefixes = patterns
-      .filter((pattern) => pattern.endsWith("*"))
-      .map((pattern) => pattern.slice(0, -1));
-    return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };
-  };
-  const scopes = Object.fromEntries(
-    PERMISSIONS.map((permission) => [permission, scopeOf(permission)]),
+  const scopes = new Map(
+    PERMISSIONS.map((permission) => [permission, findScope(permission, grants)]),
   );
   return {
     name,
     may(permission, policy) {
-      const { isAll, names, prefixes } = scopes[permission]!;
-      if (isAll || policy === undefined) return isAll;
+      const { coversAll, names, prefixes } = scopes.get(permission)!;
+      if (coversAll) return true;
+      if (policy === undefined) return false;
       return names.has(policy) || prefixes.some((prefix) => policy.startsWith(prefix));
     },
   };
+}
+
+/** Returns the policies for which the grants give a permission. */
+function findScope(permission: Permission, grants: readonly Grant[]) {
+  const patterns = grants
+    .filter(({ permissions }) => includesPermission(permissions, permission))
+    .flatMap(({ policies = ["*"] }) => policies);
+  const prefixes = patterns
+    .filter((pattern) => pattern.endsWith("*"))
+    .map((pattern) => pattern.slice(0, -1));
+  return { coversAll: patterns.includes("*"), names: new Set(patterns), prefixes };
 }

@@ -1,4 +1,5 @@
-// The certificates of the ports, renewed when their files change. Open connections stay. Wrong files change nothing.
+// Loads the certificates of the ports, and renews them when their files change. A renewal keeps open connections, and
+// invalid files change nothing.
 
 import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
@@ -31,80 +32,89 @@ export function watchCertificates(
   peers: Pick<HttpTransport, "setTls"> | undefined,
   infrastructure: Infrastructure,
 ): Certificates {
-  /** The current certificates in PEM. */
-  const byPort: Record<string, string> = {};
   const servers: Server[] = [];
-  let options: TlsOptions;
-  const stopOwn = follow(
-    "tls",
-    { ...tls, ca: tls.clientCa },
-    infrastructure,
-    ({ cert, key, ca }) => {
-      options = {
-        cert,
-        key,
-        ca: ca && asTrustAnchors(ca),
-        // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
-        requestCert: ca !== undefined,
-        rejectUnauthorized: false,
-        // A connection keeps the identity of its first handshake.
-        secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
-      };
-      for (const server of servers) server.setSecureContext(options);
-      Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
-    },
-  );
-  const stopPeers = follow("peers.tls", peerSettings?.tls ?? {}, infrastructure, (renewed) => {
-    peers?.setTls(renewed as PeerTls);
-    byPort.peers = renewed.cert;
+  const service = followFiles("tls", { ...tls, ca: tls.clientCa }, infrastructure, (pems) => {
+    for (const server of servers) server.setSecureContext(toServerOptions(pems));
   });
+  const gossip = followFiles("peers.tls", peerSettings?.tls ?? {}, infrastructure, (pems) => {
+    peers?.setTls(pems as PeerTls);
+  });
+
+  const byPort = { http: service, grpc: service, admin: service, peers: gossip };
   infrastructure.metrics.add(() => [
     {
       name: "rate_limiter_certificate_expiry_timestamp_seconds",
       help: "End of the validity of this node's certificate, by port, in Unix time.",
-      samples: Object.entries(byPort).map(([port, pem]) => {
-        return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
-      }),
+      samples: Object.entries(byPort).flatMap(([port, files]) =>
+        files === undefined ? [] : [{ labels: { port }, value: expirySeconds(files.current()) }],
+      ),
     },
   ]);
+
+  function stop(): void {
+    service?.stop();
+    gossip?.stop();
+  }
+  if (service === undefined) return { secure: undefined, stop };
+
   const secure: Secure = (create) => {
-    const server = create(options);
+    const server = create(toServerOptions(service.current()));
     servers.push(server);
     return server;
   };
+  return { secure, stop };
+}
+
+function toServerOptions({ cert, key, ca }: TlsPems): TlsOptions {
   return {
-    secure: stopOwn && secure,
-    stop() {
-      stopOwn?.();
-      stopPeers?.();
-    },
+    cert,
+    key,
+    ca: ca ? asTrustAnchors(ca) : ca,
+    // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
+    requestCert: ca !== undefined,
+    rejectUnauthorized: false,
+    // A connection keeps the identity of its first handshake.
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
   };
 }
 
-/** Calls `use` now, and after each valid change of the files. Returns a function that ends this. */
-function follow(
+function expirySeconds({ cert }: TlsPems): number {
+  return new X509Certificate(cert).validToDate.getTime() / 1_000;
+}
+
+/** Calls `apply` now, and after each valid change of the files. Returns undefined if no certificate is configured. */
+function followFiles(
   setting: string,
   files: TlsFiles,
   { timers, logger }: Infrastructure,
-  use: (tls: TlsPems) => void,
-): (() => void) | undefined {
+  apply: (pems: TlsPems) => void,
+): { current(): TlsPems; stop(): void } | undefined {
   if (files.cert === undefined) return undefined;
-  let used = readPemFiles(files) as TlsPems;
-  use(used);
   const paths = [files.cert, files.key, files.ca].filter((path) => path !== undefined);
-  return watchFiles(new Map(paths.map((path) => [path, ""])), timers, () => {
+  // The configuration has been checked, so a certificate comes with its key.
+  const read = () => readPemFiles(files) as TlsPems;
+
+  let current = read();
+  apply(current);
+
+  function renew(): void {
     try {
-      const read = readPemFiles(files) as TlsPems;
-      if (read.cert === used.cert && read.key === used.key && read.ca === used.ca) return;
-      const validTo = validate(read).validToDate.toISOString();
-      use(read);
-      used = read;
+      const next = read();
+      if (next.cert === current.cert && next.key === current.key && next.ca === current.ca) return;
+
+      const validTo = validate(next).validToDate.toISOString();
+      apply(next);
+      current = next;
       logger.info({ setting, validTo }, "loaded the changed certificate files");
     } catch (error) {
       const fields = { setting, paths, reason: messageOf(error) };
       logger.error(fields, "the changed certificate files are not valid; keeping the old ones");
     }
-  });
+  }
+
+  // The versions start as unknown, so a change right after the first read is found too.
+  const versions = new Map(paths.map((path) => [path, ""]));
+  return { current: () => current, stop: watchFiles(versions, timers, renew) };
 }
 
 function validate({ cert, key, ca }: TlsPems): X509Certificate {

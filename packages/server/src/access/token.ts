@@ -8,11 +8,11 @@ export function hashToken(token: string): string {
 }
 
 /** Compares in a time that depends only on the lengths. Unlike crypto.timingSafeEqual(), it needs no buffers. */
-export function isSameSecret(one: string, other: string): boolean {
-  if (one.length !== other.length) return false;
+export function isSameSecret(secret: string, other: string): boolean {
+  if (secret.length !== other.length) return false;
   let difference = 0;
-  for (let index = 0; index < one.length; index += 1) {
-    difference |= one.charCodeAt(index) ^ other.charCodeAt(index);
+  for (let index = 0; index < secret.length; index += 1) {
+    difference |= secret.charCodeAt(index) ^ other.charCodeAt(index);
   }
   return difference === 0;
 }

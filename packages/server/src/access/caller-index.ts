@@ -1,0 +1,51 @@
+// The callers of the section `access`, arranged for the lookups of each call.
+
+import { type AccessSettings, hasOwnAccess, OPEN_GRANT } from "./access-settings.ts";
+import { ANONYMOUS, type Caller, createCaller, includesPermission } from "./caller.ts";
+import { hashToken, isSameSecret } from "./token.ts";
+
+type AccessSection = NonNullable<AccessSettings["access"]>;
+
+const OPEN: AccessSection = { anonymous: OPEN_GRANT, callers: {} };
+
+export class CallerIndex {
+  /** Whether access is not configured. Then tokens are not read, and admin calls must come from this machine. */
+  readonly isOpen: boolean;
+  readonly allowsAnonymous: boolean;
+  readonly anonymous: Caller;
+  readonly #readers = new Set<Caller>();
+  readonly #tokens: { readonly hash: string; readonly caller: Caller }[] = [];
+  readonly #certificates: { readonly name: string; readonly caller: Caller }[] = [];
+
+  constructor(access: AccessSection = OPEN) {
+    const callers = Object.entries(access.callers);
+    const grantsForAll = access.anonymous === undefined ? [] : [access.anonymous];
+    this.isOpen = callers.length === 0 && !hasOwnAccess({ access });
+    this.allowsAnonymous = access.anonymous !== undefined;
+    this.anonymous = createCaller(ANONYMOUS, grantsForAll);
+
+    for (const [callerName, settings] of callers) {
+      const caller = createCaller(callerName, [settings, ...grantsForAll]);
+      if (includesPermission(settings.permissions, "read")) this.#readers.add(caller);
+      for (const hash of settings.tokenHash ?? []) this.#tokens.push({ hash, caller });
+      for (const name of settings.certificate ?? []) this.#certificates.push({ name, caller });
+    }
+  }
+
+  /** The callers that have the permission `read` or `admin` for at least one policy. */
+  get readers(): ReadonlySet<Caller> {
+    return this.#readers;
+  }
+
+  findByToken(token: string): Caller | undefined {
+    const sentHash = hashToken(token);
+    // All hashes are compared, so the time does not reveal which one matched.
+    const [match] = this.#tokens.filter(({ hash }) => isSameSecret(hash, sentHash));
+    return match?.caller;
+  }
+
+  /** @param names the names in a client's certificate. */
+  findByCertificate(names: readonly string[]): Caller | undefined {
+    return this.#certificates.find(({ name }) => names.includes(name))?.caller;
+  }
+}
