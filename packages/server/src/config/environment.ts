@@ -15,7 +15,7 @@ export const CONFIG_VARIABLE = "TIDEGATE_CONFIG";
 
 /** Returns the value of a variable, or the messages of its problems. */
 export function readVariable({ variable, schema }: Setting, text: string) {
-  const { value, problems } = parse(schema, dataOf(text, notesOf(schema).type));
+  const { value, problems } = parse(schema, toFileValue(text, notesOf(schema).type));
   const remedy = kubernetesRemedy(variable, text);
   const messages = problems.map((problem) =>
     describeProblem({
@@ -28,7 +28,7 @@ export function readVariable({ variable, schema }: Setting, text: string) {
 }
 
 /** Converts a string to the type that a file has. An invalid one stays, so that the error message can show it. */
-function dataOf(text: string, type: unknown): unknown {
+function toFileValue(text: string, type: unknown): unknown {
   if (type === "integer" && /^\d{1,15}$/.test(text)) return Number(text);
   if (type === "boolean" && /^(true|false)$/.test(text)) return text === "true";
   return type === "array" ? text.split(/\s*,\s*/).filter((item) => item !== "") : text;
@@ -45,21 +45,31 @@ function kubernetesRemedy(variable: string, text: string): string | undefined {
 }
 
 /** NAME=VALUE of other variables with the prefix: Kubernetes sets them for a Service named "tidegate". */
-const OF_KUBERNETES = /^\w+(_SERVICE_(HOST|PORT)|_PORT_\d|_PORT=(tcp|udp|sctp):)/;
+const KUBERNETES_VARIABLE = /^\w+(_SERVICE_(HOST|PORT)|_PORT_\d|_PORT=(tcp|udp|sctp):)/;
 /** The variables of clients and commands, and those that `tokenVariable` may name. */
-const OF_CLIENTS = /TOKEN|^TIDEGATE_(URL|ADMIN_URL|CA|CERT|KEY)$/;
+const CLIENT_VARIABLE = /TOKEN|^TIDEGATE_(URL|ADMIN_URL|CA|CERT|KEY)$/;
 
 /** Returns warnings about variables with the prefix TIDEGATE_ that are not among `variables`. */
 export function findSlips(environment: Environment, variables: readonly string[]): string[] {
-  const known = variables.map((variable) => variable.slice(PREFIX.length));
-  return Object.entries(environment).flatMap(([name, text]) => {
-    if (!text || !name.toUpperCase().startsWith(PREFIX) || variables.includes(name)) return [];
-    const rest = name.slice(PREFIX.length);
-    const meant = nearest(rest, known, Math.min(2, Math.floor(rest.length / 3)));
-    if (!meant && (OF_KUBERNETES.test(`${name}=${text}`) || OF_CLIENTS.test(name))) return [];
-    const remedy = meant
-      ? `did you mean ${PREFIX}${meant}?`
-      : "docs/configuration.md lists them all";
-    return [`${name} is not a Tidegate variable; ${remedy}`];
-  });
+  const warnings: string[] = [];
+  for (const [name, text] of Object.entries(environment)) {
+    if (!text || !name.toUpperCase().startsWith(PREFIX) || variables.includes(name)) continue;
+
+    const meant = findIntendedName(name, variables);
+    const hasOtherUse = KUBERNETES_VARIABLE.test(`${name}=${text}`) || CLIENT_VARIABLE.test(name);
+    if (meant === undefined && hasOtherUse) continue;
+
+    const remedy = meant ? `did you mean ${meant}?` : "docs/configuration.md lists them all";
+    warnings.push(`${name} is not a Tidegate variable; ${remedy}`);
+  }
+  return warnings;
+}
+
+/** Compares the names without their prefix. It allows one typo for every three characters, and two at most. */
+function findIntendedName(name: string, variables: readonly string[]): string | undefined {
+  const suffix = name.slice(PREFIX.length);
+  const knownSuffixes = variables.map((variable) => variable.slice(PREFIX.length));
+  const maxTypos = Math.min(2, Math.floor(suffix.length / 3));
+  const match = nearest(suffix, knownSuffixes, maxTypos);
+  return match ? PREFIX + match : undefined;
 }

@@ -1,5 +1,5 @@
 // One load of the settings. Variables override the file, and the file overrides the defaults. Then each feature
-// completes and checks its part. The load remembers the origin of each value for the messages.
+// completes and checks its own settings. The load remembers the origin of each value for the messages.
 
 import { resolve } from "node:path";
 import { describeProblem } from "tidegate/internal/options";
@@ -23,11 +23,11 @@ import {
 } from "./settings.ts";
 import { readFileVersion, type Versions } from "./watch-files.ts";
 
-/** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
+/** A feature's share of the configuration. `Settings` also includes the keys of other features that it reads. */
 export interface Feature<Settings> {
   /** Its keys at the top of the file. */
   readonly schema?: Entries;
-  /** Returns the settings that other files, variables or settings change. It runs before every `check`. */
+  /** Returns settings that are derived from other files, variables or settings. All of these run before any `check`. */
   complete?(settings: Settings, loading: Loading): Changed<Settings> | Promise<Changed<Settings>>;
   /** Reports settings that do not fit together, and warns about those without effect. */
   check?(settings: Settings, loading: Loading): void;
@@ -52,23 +52,28 @@ export interface Sources {
   readonly translated?: object | undefined;
 }
 
+/** The state of one load. Features receive it, ask it where a value came from, and add their findings to it. */
 export class Loading<Settings = unknown> {
   readonly sources: Sources;
-  /** The valid part of the settings. An invalid value has its default, or is missing. */
+  /** The valid settings. An invalid value has its default, or is missing. */
   readonly settings: Settings;
+
   readonly problems: FileProblem[];
   /** Sentences about settings that are valid, but look like mistakes. */
   readonly warnings: string[] = [];
-  /** Likewise, about settings without effect. Only the first of these are listed. */
+  /** Sentences about settings without effect. The user sees only the first few. */
   readonly unused: string[] = [];
+
   /** The configuration is loaded again when one of these files or folders changes. */
   readonly watched: Versions = new Map();
-  /** By policy: its `overridesFile`, the index of the first override from there, and the line of each. */
+  /** For each policy with an `overridesFile`: its name, the index of its first override, and the line of each. */
   readonly rows = new Map<string, { file: string; start: number; lines: readonly number[] }>();
   /** The variables in use, by the name of their setting. */
   readonly variables = new Map<string, string>();
+
   readonly #schema: Schema;
-  readonly #singles: readonly Setting[];
+  /** The settings that a variable can override. */
+  readonly #overridable: readonly Setting[];
   /** Whether `data` is a map, so that checks across settings make sense. */
   readonly #isReadable: boolean;
   readonly #isWrong: ReturnType<typeof wrongPaths>;
@@ -78,34 +83,58 @@ export class Loading<Settings = unknown> {
     this.sources = sources;
     this.problems = [...(file?.problems ?? [])];
     this.#schema = schema;
-    this.#singles = listSettings(schema);
+    this.#overridable = listSettings(schema);
+
     // A file without data has its own problems already.
     const parsed = data === undefined ? undefined : parse(schema, data);
-    const all = parsed?.problems ?? [];
-    const problems = file ? all : all.filter(({ isValidInCode }) => !isValidInCode);
-    for (const problem of problems) this.#add(problem);
     this.#isReadable = parsed?.value !== undefined;
-    this.settings = parsed?.value ?? parse(schema, {}).value!;
+    this.settings = parsed?.value ?? defaultsOf(schema);
+
+    // Settings that come from code may have some values that a file may not.
+    const dataProblems = (parsed?.problems ?? []).filter(
+      (problem) => file !== undefined || !problem.isValidInCode,
+    );
+    for (const problem of dataProblems) this.#addFileProblem(problem);
+
+    // An invalid value in the file no longer affects other checks once a variable has replaced it.
+    const wrongVariables = this.#applyVariables(environment);
+    const wrongData = dataProblems
+      .filter(({ path, unknown }) => !unknown && !this.variables.has(path.join(".")))
+      .map(({ path }) => ({ path }));
+    this.#isWrong = wrongPaths([...wrongVariables, ...wrongData]);
+  }
+
+  /** Overrides settings by their variables. Returns the paths of the settings whose variable is invalid. */
+  #applyVariables(environment: Environment): SchemaProblem[] {
     const wrong: SchemaProblem[] = [];
-    for (const setting of this.#singles) {
-      // Compose files create empty variables.
+    for (const setting of this.#overridable) {
+      // An empty variable counts as unset, because Compose files create them.
       const text = environment[setting.variable]?.trim();
       if (!text) continue;
+
       const { value, messages } = readVariable(setting, text);
       this.variables.set(setting.name, setting.variable);
       this.problems.push(...messages.map((message) => ({ message })));
       if (value === undefined) wrong.push({ path: keysOf(setting.name) });
-      else put(this.settings as Data, schema, setting.name, value);
+      else setValue(this.settings as Data, this.#schema, setting.name, value);
     }
-    for (const { path, unknown } of problems)
-      if (!unknown && !this.variables.has(path.join("."))) wrong.push({ path });
-    this.#isWrong = wrongPaths(wrong);
+    return wrong;
   }
 
   /** Completes and checks the settings. */
   async run(features: readonly Feature<Settings>[]): Promise<void> {
     if (!this.#isReadable) return;
-    const defaults = parse(this.#schema, {}).value as Data;
+
+    await this.#complete(features);
+    for (const feature of features) feature.check?.(this.settings, this);
+    if (this.problems.length > 0) return;
+
+    this.warnings.push(...features.flatMap((feature) => feature.warn?.(this.settings) ?? []));
+  }
+
+  /** Each feature sees the changes of those before it. */
+  async #complete(features: readonly Feature<Settings>[]): Promise<void> {
+    const defaults = defaultsOf(this.#schema) as Data;
     const settings = this.settings as Data;
     for (const feature of features) {
       const changed = await feature.complete?.(this.settings, this);
@@ -114,12 +143,9 @@ export class Loading<Settings = unknown> {
         if (settings[key] === undefined) delete settings[key];
       }
     }
-    for (const feature of features) feature.check?.(this.settings, this);
-    if (this.problems.length > 0) return;
-    this.warnings.push(...features.flatMap((feature) => feature.warn?.(this.settings) ?? []));
   }
 
-  /** Call it before a file is read. Returns its full path. */
+  /** Watches a file for changes, and returns its full path. Call it before reading, so that no change is missed. */
   watch(name: string): string {
     const path = resolve(this.sources.directory, name);
     if (!this.watched.has(path)) this.watched.set(path, readFileVersion(path));
@@ -130,7 +156,8 @@ export class Loading<Settings = unknown> {
   nameOverride(policy: string, index: number): string {
     const rows = this.rows.get(policy);
     const line = rows?.lines[index - rows.start];
-    return line ? `the row at ${rows!.file}:${line}` : `policies.${policy}.overrides[${index}]`;
+    if (rows && line) return `the row at ${rows.file}:${line}`;
+    return `policies.${policy}.overrides[${index}]`;
   }
 
   /** Whether the file or a variable sets a value at this path, be it valid or not. */
@@ -145,32 +172,39 @@ export class Loading<Settings = unknown> {
     return paths.some((path) => this.#isWrong(keysOf(path)));
   }
 
-  /** Returns the names of the single settings in a section that are set, such as "redis.tls.ca". */
+  /** Returns the names of the overridable settings of a section that are set, such as "redis.tls.ca". */
   setIn(section: string): string[] {
-    const names = this.#singles.map(({ name }) => name);
+    const names = this.#overridable.map(({ name }) => name);
     return names.filter((name) => `${name}.`.startsWith(`${section}.`) && this.isSet(name));
   }
 
   /**
-   * Reports a problem of a setting, with the position or the variable of `blamed`. An invalid one is not blamed twice.
+   * Reports a problem of the setting at `path`.
+   * @param blamed the setting whose position in the file, or whose variable, the message shows. If that setting is
+   * invalid, it has been reported already, and nothing is added.
    */
   report(path: SettingPath, problem: Omit<SchemaProblem, "path">, blamed = path): void {
     if (this.isWrong(blamed)) return;
-    const variable = this.variables.get(keysOf(blamed).join("."));
-    const whole = { ...problem, path: keysOf(path) };
-    const isInFile = !variable && keysOf(blamed)[0]! in entriesOf(this.#schema);
-    if (isInFile) this.#add(whole, keysOf(blamed));
-    else {
-      const remark = [problem.remark, variable && `from ${variable}`].filter(Boolean).join("; ");
-      this.problems.push({ message: describeProblem({ ...whole, remark }) });
+
+    const blamedKeys = keysOf(blamed);
+    const [topKey = ""] = blamedKeys;
+    const variable = this.variables.get(blamedKeys.join("."));
+    const located = { ...problem, path: keysOf(path) };
+    if (variable === undefined && topKey in entriesOf(this.#schema)) {
+      this.#addFileProblem(located, blamedKeys);
+      return;
     }
+
+    const origin = variable === undefined ? undefined : `from ${variable}`;
+    const remark = [problem.remark, origin].filter(Boolean).join("; ");
+    this.problems.push({ message: describeProblem({ ...located, remark }) });
   }
 
   /** Reports the settings of `needed` that are missing, if `name` is set. */
   requireWith(name: string, ...needed: string[]): void {
     const missing = needed.filter((other) => !this.isSet(other));
-    if (missing.length > 0 && this.isSet(name))
-      this.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
+    if (missing.length === 0 || !this.isSet(name)) return;
+    this.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
   }
 
   /** Warns that the variables of a section have no effect. They are no mistake: services may share an environment. */
@@ -181,16 +215,25 @@ export class Loading<Settings = unknown> {
     }
   }
 
-  #add(problem: SchemaProblem, at = problem.path): void {
+  #addFileProblem(problem: SchemaProblem, at = problem.path): void {
     const { file } = this.sources;
     this.problems.push(file?.locate(problem, at) ?? { message: describeProblem(problem) });
   }
 }
 
-/** Sets a value. A section on its way that the file lacks gets its defaults. */
-function put(section: Data, schema: Schema, path: SettingPath, value: unknown): void {
+function defaultsOf<Value>(schema: Schema<Value>): Value {
+  return parse(schema, {}).value as Value;
+}
+
+/** Sets the value at a path of the schema. A section on the way that the file lacks is created with its defaults. */
+function setValue(section: Data, schema: Schema, path: SettingPath, value: unknown): void {
   const [key = "", ...rest] = keysOf(path);
-  const entry = entriesOf(schema)[key]!;
-  section[key] = rest.length === 0 ? value : (section[key] ?? parse(entry, {}).value);
-  if (rest.length > 0) put(section[key] as Data, entry, rest, value);
+  if (rest.length === 0) {
+    section[key] = value;
+    return;
+  }
+
+  const innerSchema = entriesOf(schema)[key]!;
+  section[key] ??= defaultsOf(innerSchema);
+  setValue(section[key] as Data, innerSchema, rest, value);
 }

@@ -7,6 +7,15 @@ import { show } from "tidegate/internal/options";
 import { toIso } from "tidegate-control/base";
 
 const COLUMNS = ["key", "plan", "until"] as const;
+const NEEDS_HEADER = "the first line must name the columns key, plan and, if needed, until";
+const WRONG_QUOTES =
+  'not valid CSV: put quotes around the whole field, and write " inside it as ""';
+
+/** A key with only these characters needs no quotes. */
+const PLAIN_KEY = /^[\w.:@/*|+-]+$/;
+/** Such as "2027-01-31 12:00:00+01". */
+const SQL_TIME = /^(?<day>[\d-]{10}) (?<time>[\d:.]+) ?(?<hours>[+-]\d\d)(?<minutes>:\d\d)?$/;
+const DELIMITER_SEARCH_BYTES = 100;
 
 /** The first line of a file that has the rows of `writeCsvRows`. */
 export const CSV_HEADER = `${COLUMNS.join()}\n`;
@@ -19,8 +28,9 @@ export function fitsCsv({ key, plan, limits }: OverrideOptions): boolean {
 /** Returns a line for each override. All must pass `fitsCsv`. */
 export function writeCsvRows(overrides: readonly OverrideOptions[]): string {
   const lines = overrides.map(({ key, plan, until = "" }) => {
-    const field = /^[\w.:@/*|+-]+$/.test(key) ? key : `"${key.replaceAll('"', '""')}"`;
-    return `${field},${plan},${typeof until === "number" ? toIso(until) : until.trim()}\n`;
+    const field = PLAIN_KEY.test(key) ? key : `"${key.replaceAll('"', '""')}"`;
+    const end = typeof until === "number" ? toIso(until) : until.trim();
+    return `${field},${plan},${end}\n`;
   });
   return lines.join("");
 }
@@ -34,54 +44,82 @@ export function readCsvRows(
   add: (row: CsvRow, line: number) => void,
 ): { readonly message: string; readonly line: number } | undefined {
   if (!isUtf8(bytes)) {
-    const line = bytes.toString().split("\ufffd", 1)[0]!.split("\n").length;
-    return { message: "the file must be in UTF-8: save it as CSV in UTF-8", line };
+    return {
+      message: "the file must be in UTF-8: save it as CSV in UTF-8",
+      line: findInvalidLine(bytes),
+    };
   }
-  // Spreadsheets use semicolons in countries with a decimal comma.
-  const delimiter = /[,;\t]/.exec(bytes.toString("latin1", 0, 100))?.[0] ?? ",";
-  const options = {
-    delimiter,
-    bom: true,
-    record_delimiter: ["\r\n", "\n"],
-    relax_column_count: true,
-  };
-  let names: string[] | undefined;
+
+  const delimiter = detectDelimiter(bytes);
+  let columns: string[] | undefined;
   let line = 1;
-  const fail = (message: string) => new CsvError("CSV_INVALID_ARGUMENT", message);
-  const read = (fields: string[]) => {
-    if (names === undefined) {
-      names = fields.map((name) => name.trim().toLowerCase());
-      if (!/^key,plan(,until)?$/.test(names.toSorted().join()))
-        throw fail(`${NEEDS_HEADER}, got ${show(fields.join(delimiter))}`);
-    } else if (fields.some(Boolean)) {
-      if (fields.length !== names.length)
-        throw fail(
-          `the row must have ${names.length} fields like the header, got ${fields.length}`,
-        );
-      const [key = "", plan = "", until] = COLUMNS.map((name) => fields[names!.indexOf(name)]);
-      add(until ? { key, plan, until: fromSql(until) } : { key, plan }, line);
-    }
-    // The parser counts CRLF inside quotes as two lines.
+
+  function readRecord(fields: string[]): null {
+    const isBlank = fields.every((field) => field === "");
+    if (columns === undefined) columns = readHeader(fields, delimiter);
+    else if (!isBlank) add(readRow(fields, columns), line);
+
+    // Lines are counted here, because the parser counts CRLF inside quotes as two.
     line += fields.join().split("\n").length;
+    // With null, the parser does not collect the records.
     return null;
-  };
+  }
+
   try {
-    parse(bytes, { ...options, on_record: read });
+    parse(bytes, {
+      delimiter,
+      bom: true,
+      record_delimiter: ["\r\n", "\n"],
+      relax_column_count: true,
+      on_record: readRecord,
+    });
   } catch (error) {
     if (!(error instanceof CsvError)) throw error;
     return { message: error.code.includes("QUOTE") ? WRONG_QUOTES : error.message, line };
   }
-  return names ? undefined : { message: `${NEEDS_HEADER}, but the file is empty`, line };
+  return columns ? undefined : { message: `${NEEDS_HEADER}, but the file is empty`, line };
 }
 
-const NEEDS_HEADER = "the first line must name the columns key, plan and, if needed, until";
-const WRONG_QUOTES =
-  'not valid CSV: put quotes around the whole field, and write " inside it as ""';
+/** Decoding replaces each byte that is not UTF-8 by U+FFFD. */
+function findInvalidLine(bytes: Buffer): number {
+  const [validStart = ""] = bytes.toString().split("\ufffd", 1);
+  return validStart.split("\n").length;
+}
 
-/** Converts the notation of SQL, "2027-01-31 12:00:00+01", to ISO 8601. */
-function fromSql(until: string): string {
-  return until.replace(
-    /^([\d-]{10}) ([\d:.]+) ?([+-]\d\d)(:\d\d)?$/,
-    (_, day, time, hours, minutes = ":00") => `${day}T${time}${hours}${minutes}`,
-  );
+/** Spreadsheets use semicolons in countries with a decimal comma. */
+function detectDelimiter(bytes: Buffer): string {
+  const start = bytes.toString("latin1", 0, DELIMITER_SEARCH_BYTES);
+  return /[,;\t]/.exec(start)?.[0] ?? ",";
+}
+
+/** Returns the names of the columns, which may come in any order. */
+function readHeader(fields: readonly string[], delimiter: string): string[] {
+  const columns = fields.map((name) => name.trim().toLowerCase());
+  const sorted = columns.toSorted().join();
+  if (sorted === "key,plan" || sorted === "key,plan,until") return columns;
+  throw csvError(`${NEEDS_HEADER}, got ${show(fields.join(delimiter))}`);
+}
+
+function readRow(fields: readonly string[], columns: readonly string[]): CsvRow {
+  if (fields.length !== columns.length) {
+    throw csvError(
+      `the row must have ${columns.length} fields like the header, got ${fields.length}`,
+    );
+  }
+
+  const [key = "", plan = "", until] = COLUMNS.map((name) => fields[columns.indexOf(name)]);
+  return until ? { key, plan, until: sqlTimeToIso(until) } : { key, plan };
+}
+
+/** Any other notation is returned as it is. */
+function sqlTimeToIso(text: string): string {
+  const groups = SQL_TIME.exec(text)?.groups;
+  if (groups === undefined) return text;
+
+  const { day, time, hours, minutes = ":00" } = groups;
+  return `${day}T${time}${hours}${minutes}`;
+}
+
+function csvError(message: string): CsvError {
+  return new CsvError("CSV_INVALID_ARGUMENT", message);
 }

@@ -1,6 +1,6 @@
 // The settings that name files of TLS, and the check of these files before the service listens.
 
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { optional, whyUnreadable } from "tidegate-schema";
@@ -13,23 +13,19 @@ export function pemFile(description: string) {
 }
 
 const parseCertificate = (pem: string) => new X509Certificate(pem);
-const AUTHORITY = ["a file with a CA certificate", parseCertificate] as const;
+const AUTHORITY = { expected: "a file with a CA certificate in PEM", parse: parseCertificate };
 
-/** The content of each file, by its key in a section. */
-const CONTENTS = {
-  cert: ["a file with a certificate", parseCertificate],
-  key: ["a file with an unencrypted private key", createPrivateKey],
+/** The kind of each file, by its key in a section. */
+const FILE_KINDS = {
+  cert: { expected: "a file with a certificate in PEM", parse: parseCertificate },
+  key: { expected: "a file with an unencrypted private key in PEM", parse: createPrivateKey },
   ca: AUTHORITY,
   clientCa: AUTHORITY,
-} as const;
+};
 
-type PemFiles = { readonly [Key in keyof typeof CONTENTS]?: string | undefined };
-
-const filesIn = (section: PemFiles) =>
-  Object.entries(section).filter(([key, name]) => key in CONTENTS && name) as [
-    keyof PemFiles,
-    string,
-  ][];
+type FileKey = keyof typeof FILE_KINDS;
+type PemFiles = { readonly [Key in FileKey]?: string | undefined };
+type Parsed = X509Certificate | KeyObject | undefined;
 
 /** Reports each file of a section that is invalid. Returns the section with full paths. */
 export function checkPemFiles<Section extends PemFiles>(
@@ -37,35 +33,52 @@ export function checkPemFiles<Section extends PemFiles>(
   section: Section,
   loading: Loading,
 ): Section {
-  const paths: Record<string, string> = {};
-  const parsed: Record<string, unknown> = {};
+  const paths: Partial<Record<FileKey, string>> = {};
+  const parsed: Partial<Record<FileKey, Parsed>> = {};
   for (const [key, file] of filesIn(section)) {
     const path = resolve(loading.sources.directory, file.trim());
-    let expected = "a file that can be read";
     paths[key] = path;
-    try {
-      const pem = readFileSync(path, "utf8");
-      expected = `${CONTENTS[key][0]} in PEM`;
-      parsed[key] = CONTENTS[key][1](pem);
-    } catch (error) {
-      // The message must not contain the text of the file, which may be the private key.
-      const got = `${JSON.stringify(path)}: ${whyUnreadable(error)}`;
-      loading.report(`${name}.${key}`, { expected, got });
-    }
+    parsed[key] = parseFile(name, key, path, loading);
   }
-  const { cert, key } = parsed as { cert?: X509Certificate; key?: never };
-  if (cert && key && !cert.checkPrivateKey(key)) {
+
+  const { cert, key } = parsed;
+  if (cert instanceof X509Certificate && key instanceof KeyObject && !cert.checkPrivateKey(key)) {
     const expected = `the private key for ${name}.cert`;
     loading.report(`${name}.key`, { expected, got: "another one" });
   }
   return { ...section, ...paths };
 }
 
+/** Returns undefined after reporting a problem. */
+function parseFile(sectionName: string, key: FileKey, path: string, loading: Loading): Parsed {
+  const kind = FILE_KINDS[key];
+  let pem: string | undefined;
+  try {
+    pem = readFileSync(path, "utf8");
+    return kind.parse(pem);
+  } catch (error) {
+    const expected = pem === undefined ? "a file that can be read" : kind.expected;
+    // The message must not contain the text of the file, which may be the private key.
+    const got = `${JSON.stringify(path)}: ${whyUnreadable(error)}`;
+    loading.report(`${sectionName}.${key}`, { expected, got });
+    return undefined;
+  }
+}
+
 /** Returns the section with the contents of its files in place of their paths. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
   const contents = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
   const read = { ...section, ...Object.fromEntries(contents) };
-  // With an empty file, Node would trust all public authorities.
+
+  // This throws for an empty file, with which Node would trust all public authorities.
   if (section.ca) parseCertificate(read.ca);
   return read;
+}
+
+/** Returns the files that a section names. It may have other settings too. */
+function filesIn(section: PemFiles): [FileKey, string][] {
+  return Object.entries(section).filter((entry): entry is [FileKey, string] => {
+    const [key, file] = entry;
+    return key in FILE_KINDS && Boolean(file);
+  });
 }

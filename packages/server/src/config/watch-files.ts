@@ -24,22 +24,26 @@ export function watchFiles(
   changed: () => void,
   settled?: () => void,
 ): () => void {
-  let seen: string | undefined;
-  let unchangedPolls = 0;
-  const poll = async () => {
+  let previousPoll: string | undefined;
+  let stablePolls = 0;
+
+  async function poll(): Promise<void> {
     const paths = [...known.keys()];
-    const versions = await Promise.all(
-      paths.map((path) => stat(path, { bigint: true }).then(versionOf, () => MISSING)),
-    );
-    const version = versions.join();
-    if (version === seen && version !== paths.map((path) => known.get(path)).join()) {
+    const versions = await Promise.all(paths.map(pollFileVersion));
+    const thisPoll = versions.join();
+    const isStable = thisPoll === previousPoll;
+    const isKnown = thisPoll === paths.map((path) => known.get(path)).join();
+
+    if (isStable && !isKnown) {
       for (const [index, path] of paths.entries()) known.set(path, versions[index]!);
       changed();
     }
-    unchangedPolls = version === seen ? unchangedPolls + 1 : 0;
-    if (unchangedPolls === SETTLE_MS / POLL_FILES_MS) settled?.();
-    seen = version;
-  };
+
+    stablePolls = isStable ? stablePolls + 1 : 0;
+    if (stablePolls === SETTLE_MS / POLL_FILES_MS) settled?.();
+    previousPoll = thisPoll;
+  }
+
   return timers.every(POLL_FILES_MS, withoutOverlap(poll));
 }
 
@@ -51,6 +55,10 @@ export function readFileVersion(path: string): string {
   } catch {
     return MISSING;
   }
+}
+
+function pollFileVersion(path: string): Promise<string> {
+  return stat(path, { bigint: true }).then(versionOf, () => MISSING);
 }
 
 function versionOf({ ino, size, ctimeNs }: BigIntStats): string {
