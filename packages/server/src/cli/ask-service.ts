@@ -9,7 +9,7 @@ import { CommandError, type Context } from "./context.ts";
 import { distrustError, readCredentials } from "./credentials.ts";
 
 const TIMEOUT_MS = 10_000;
-const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };
+const PROBE_CREDENTIALS = { headers: {}, tls: { rejectUnauthorized: false } };
 
 export interface ServiceRequest {
   readonly method?: string;
@@ -19,7 +19,7 @@ export interface ServiceRequest {
   readonly isProbe?: boolean;
 }
 
-/** A response of a server, which may be another program's. */
+/** A response of a server, which may turn out not to be Tidegate. */
 export interface ServiceResponse {
   readonly url: string;
   readonly status: number;
@@ -38,20 +38,17 @@ export async function askService(
 ): Promise<ServiceResponse> {
   const base = readUrl(url)?.href.replace(/\/+$/, "");
   if (base === undefined) {
-    const right = "a URL without user or password, such as http://127.0.0.1:8080";
-    throw new CommandError(`--url must be ${right}, got "${redactUrl(url)}"`);
+    const expected = "a URL without user or password, such as http://127.0.0.1:8080";
+    throw new CommandError(`--url must be ${expected}, got "${redactUrl(url)}"`);
   }
-  const credentials = isProbe ? PROBE : readCredentials(context);
+
+  const credentials = isProbe ? PROBE_CREDENTIALS : readCredentials(context);
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const body = json && JSON.stringify(json);
-  // Without a length, Node sends the body of a DELETE request unframed.
-  const content = body && {
-    "content-type": "application/json",
-    "content-length": Buffer.byteLength(body),
-  };
-  const headers = { ...content, ...credentials.headers };
+  const body = json === undefined ? undefined : JSON.stringify(json);
+  const headers = { ...contentHeaders(body), ...credentials.headers };
   const options = { ...credentials.tls, method, headers, signal, agent: false };
   const send = base.startsWith("https:") ? requestSecurely : requestPlainly;
+
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       send(`${base}${path}`, options, resolve).on("error", reject).end(body);
@@ -60,8 +57,9 @@ export async function askService(
     const text = await readText(response);
     return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
-    if (signal.aborted)
+    if (signal.aborted) {
       throw new CommandError(`${base} did not answer within ${formatDuration(TIMEOUT_MS)}`);
+    }
     throw distrustError(base, error as Error) ?? connectionError(base, error as Error);
   }
 }
@@ -75,6 +73,12 @@ export function rejectionError({ url, status, body }: ServiceResponse): CommandE
   return new CommandError(
     `${url} returned ${status}, but the response is not from Tidegate. Is this the URL of another service?`,
   );
+}
+
+function contentHeaders(body: string | undefined) {
+  if (body === undefined) return {};
+  // Without a length, Node sends the body of a DELETE request unframed.
+  return { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
 }
 
 /** Returns undefined unless the text is a URL of HTTP or HTTPS with a host, and without user or password. */
@@ -93,8 +97,10 @@ function connectionError(base: string, { code, message }: NodeJS.ErrnoException)
     const remedy = "If the service has no TLS, write http:// in --url.";
     return new CommandError(`the TLS handshake with ${base} failed`, remedy);
   }
+
+  const cause = code === "ECONNREFUSED" ? "" : ` (${message})`;
   return new CommandError(
-    `nothing answers at ${base}${code === "ECONNREFUSED" ? "" : ` (${message})`}`,
+    `nothing answers at ${base}${cause}`,
     "Start the service with `tidegate serve`. " +
       "If it runs elsewhere, or with --port or --config, pass its URL with --url.",
   );

@@ -19,24 +19,35 @@ export interface Credentials {
   };
 }
 
-const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
+/** The variable that names the file for each option of TLS. */
+const FILE_VARIABLES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 
 /** @throws CommandError if the credentials cannot be used. */
-export function readCredentials({ environment, directory }: Context): Credentials {
+export function readCredentials(context: Context): Credentials {
+  return { headers: readTokenHeader(context), tls: readTlsFiles(context) };
+}
+
+function readTokenHeader({ environment }: Context): Credentials["headers"] {
   const token = environment.TIDEGATE_TOKEN?.trim() ?? "";
-  if (hasPlaceholder(token))
+  if (hasPlaceholder(token)) {
     throw new CommandError(`TIDEGATE_TOKEN ${HAS_PLACEHOLDER}; set it to the token itself`);
+  }
   if (!/^[!-~]*$/.test(token)) {
     throw new CommandError(
       "TIDEGATE_TOKEN must hold one token, of ASCII characters without spaces",
     );
   }
+  return token === "" ? {} : { authorization: `Bearer ${token}` };
+}
+
+function readTlsFiles({ environment, directory }: Context): Credentials["tls"] {
   const tls: Record<string, string> = {};
-  for (const [option, variable] of Object.entries(FILES)) {
+  for (const [option, variable] of Object.entries(FILE_VARIABLES)) {
     const name = environment[variable]?.trim();
     if (!name) continue;
     try {
       tls[option] = readFileSync(resolve(directory, name), "utf8");
+      // Validating after each file lets the error name the variable at fault.
       createSecureContext(tls);
     } catch (error) {
       throw new CommandError(
@@ -44,13 +55,14 @@ export function readCredentials({ environment, directory }: Context): Credential
       );
     }
   }
-  if ("cert" in tls !== "key" in tls) {
+
+  if ((tls.cert === undefined) !== (tls.key === undefined)) {
     throw new CommandError(
       "TIDEGATE_CERT and TIDEGATE_KEY must be set together, got only one of them",
     );
   }
-  const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
-  return { headers, tls: "ca" in tls ? { ...tls, allowPartialTrustChain: true } : tls };
+  // The trusted CA may be an intermediate one, without its root.
+  return tls.ca === undefined ? tls : { ...tls, allowPartialTrustChain: true };
 }
 
 /** Creates the error for a failure to verify the certificate of a service; undefined for other errors. */

@@ -5,6 +5,9 @@ import { CommanderError } from "commander";
 import { CommandError, type Context, EXIT } from "./context.ts";
 import { createProgram } from "./program.ts";
 
+/** The file descriptors of stdin, stdout and stderr. */
+const STANDARD_STREAMS = [0, 1, 2];
+
 /** Runs the command line of this process, and exits. */
 export async function main(): Promise<void> {
   const context: Context = {
@@ -13,29 +16,40 @@ export async function main(): Promise<void> {
     openStdin: () => process.stdin,
     stdout: process.stdout,
     stderr: process.stderr,
-    confirm: [0, 1, 2].every(isatty) ? confirm : undefined,
+    confirm: STANDARD_STREAMS.every(isatty) ? confirm : undefined,
   };
-  const args = process.argv.slice(2);
-  // /bin/ratelimit of the image passes its name, and so does a Compose file that has it as its command. As in
-  // envoyproxy/ratelimit, no argument is an option.
-  if (args[0] === "/bin/ratelimit") args.splice(0, 1, "ratelimit", "--");
+  const args = readArguments();
   const isService = args[0] === "serve" || args[0] === "ratelimit";
-  // The warnings of a command are lost if they cannot be written. Its result is not.
+
+  // A command still succeeds if its warnings cannot be written. It fails if its result cannot.
   process.stderr.on("error", () => undefined);
-  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+  process.stdout.on("error", (error) => {
     // A service runs on without its banner.
-    if (isService) return;
-    // `tidegate top | head` closes the pipe early. That is no error.
-    if (error.code === "EPIPE") process.exit();
-    process.stderr.write(`tidegate: cannot write the output: ${error.message}\n`);
-    process.exit(EXIT.unusable);
+    if (!isService) exitForOutputError(error);
   });
+
   const code = await run(args, context);
+
   // Exit once the output is written, even if a library still holds a handle open.
   process.stdout.write("", (error) => {
     // After an error, the listener above ends the process.
     if (!error || isService) process.exit(code);
   });
+}
+
+function readArguments(): string[] {
+  const args = process.argv.slice(2);
+  // The image's /bin/ratelimit passes its own name, and so does a Compose file that has it as its command. As in
+  // envoyproxy/ratelimit, none of the further arguments is an option.
+  return args[0] === "/bin/ratelimit" ? ["ratelimit", "--", ...args.slice(1)] : args;
+}
+
+function exitForOutputError(error: NodeJS.ErrnoException): void {
+  // `tidegate top | head` closes the pipe early. That is no error.
+  if (error.code === "EPIPE") process.exit();
+
+  process.stderr.write(`tidegate: cannot write the output: ${error.message}\n`);
+  process.exit(EXIT.unusable);
 }
 
 async function confirm(question: string): Promise<boolean> {
@@ -55,11 +69,13 @@ export async function run(args: readonly string[], context: Context): Promise<nu
     program.outputHelp();
     return EXIT.ok;
   }
+
   try {
     await program.parseAsync([...args], { from: "user" });
     return code;
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.unusable;
+
     // The library loads only if a command needs it.
     const { TidegateError } = await import("tidegate");
     if (!(error instanceof CommandError || error instanceof TidegateError)) throw error;

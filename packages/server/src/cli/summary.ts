@@ -3,12 +3,13 @@
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactUrl } from "tidegate/internal/options";
 import { summarizeLimits } from "tidegate-control";
+import { type Grant, includesPermission } from "../access/caller.ts";
 import { formatDuration, formatNumber, formatPercent, listFirstNames } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { type FrontendName, NAMED_FRONTENDS } from "../frontends/frontends.ts";
 
 /** A label with its lines. A row without lines is not shown. */
-type TableRow = readonly [label: string, lines: readonly string[]];
+export type TableRow = readonly [label: string, lines: readonly string[]];
 
 const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
@@ -18,6 +19,7 @@ export function describeStore({ store, peers, data }: Configuration, isUnwritabl
   if (store !== "memory") return redactUrl(store);
   const memory = peers === undefined ? "memory of this process" : "memory of each node";
   const lost = peers === undefined ? "lost when it stops" : "lost when all stop";
+
   if (!data.counts) return `${memory} (${lost})`;
   if (isUnwritable) return `${memory} (${lost}: ${data.directory} is not writable)`;
   return `${memory}, saved in ${data.directory ?? "files"}`;
@@ -25,19 +27,20 @@ export function describeStore({ store, peers, data }: Configuration, isUnwritabl
 
 /** Returns table rows about gossip (the address of this node, its security and its peers) and the region. */
 export function describePeers(
-  { peers, region, host: ownHost }: Configuration,
+  { peers, region, host: serviceHost }: Configuration,
   port?: number,
 ): TableRow[] {
-  const stands = region === undefined ? [] : [["Region", [region]] as const];
-  if (peers === undefined) return stands;
-  const { host = ownHost, members, dns, secret, tls } = peers;
-  const trust = [
-    ...(tls.cert === undefined ? [] : ["mutual TLS"]),
-    ...(secret === undefined ? [] : ["signed"]),
-  ];
+  const regionRows: TableRow[] = region === undefined ? [] : [["Region", [region]]];
+  if (peers === undefined) return regionRows;
+
+  const { host = serviceHost, members, dns, secret, tls } = peers;
+  const protections: string[] = [];
+  if (tls.cert !== undefined) protections.push("mutual TLS");
+  if (secret !== undefined) protections.push("signed");
+
+  const address = formatPeerAddress({ host, port: port ?? peers.port });
   const others = members === undefined ? `all addresses of ${dns} (DNS)` : listFirstNames(members);
-  const ownAddress = formatPeerAddress({ host, port: port ?? peers.port });
-  return [["Peers", [`${ownAddress}, ${trust.join(" and ")}`, others]], ...stands];
+  return [["Peers", [`${address}, ${protections.join(" and ")}`, others]], ...regionRows];
 }
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
@@ -45,22 +48,26 @@ export function describeAccess(
   { access, tls }: Configuration,
   { onlyAdminPort = false } = {},
 ): TableRow[] {
-  const clients = tls.clientCa && `, client certificates are ${tls.clientCertificate}`;
-  const callers = Object.entries({
-    ...(access?.anonymous && { anonymous: access.anonymous }),
-    ...access?.callers,
-  }).filter(
-    ([, { permissions }]) =>
-      !onlyAdminPort || permissions.some((name) => name === "read" || name === "admin"),
+  const grants: [name: string, grant: Grant][] = Object.entries(
+    access?.anonymous
+      ? { anonymous: access.anonymous, ...access.callers }
+      : (access?.callers ?? {}),
   );
-  const lines = callers.map(([name, { permissions, policies }]) => {
-    return `${name}: ${permissions.join(", ")} for ${policies ? listFirstNames(policies) : "all policies"}`;
-  });
-  if (access !== undefined && callers.length === 0) lines.push("none: every call is rejected");
+  const lines = grants
+    .filter(([, { permissions }]) => !onlyAdminPort || includesPermission(permissions, "read"))
+    .map(([name, grant]) => `${name}: ${describeGrant(grant)}`);
+  if (access !== undefined && lines.length === 0) lines.push("none: every call is rejected");
+
+  const clients = tls.clientCa ? `, client certificates are ${tls.clientCertificate}` : "";
   return [
-    ["TLS", tls.cert ? [`on${clients ?? ""}`] : []],
-    ["Callers", firstOf(lines, MAX_CALLERS)],
+    ["TLS", tls.cert ? [`on${clients}`] : []],
+    ["Callers", truncate(lines, MAX_CALLERS)],
   ];
+}
+
+function describeGrant({ permissions, policies }: Grant): string {
+  const scope = policies ? listFirstNames(policies) : "all policies";
+  return `${permissions.join(", ")} for ${scope}`;
 }
 
 /**
@@ -75,11 +82,11 @@ export function describeRules(
   );
   return [
     ["Policies", describePolicies(configuration)],
-    ...rows.map(([label, lines]) => [label, firstOf(lines, MAX_POLICIES)] as const),
+    ...rows.map(([label, lines]) => [label, truncate(lines, MAX_POLICIES)] as const),
   ];
 }
 
-function firstOf(lines: readonly string[], max: number): string[] {
+function truncate(lines: readonly string[], max: number): string[] {
   const more = lines.length > max ? [`and ${lines.length - max} more`] : [];
   return [...lines.slice(0, max), ...more];
 }
@@ -90,33 +97,37 @@ export function describePolicies(configuration: Configuration): string[] {
   const policies = Object.entries(configuration.policies);
   const shown = policies.slice(0, MAX_POLICIES);
   const width = Math.max(...shown.map(([name]) => name.length));
+
   const lines = shown.map(([name, policy]) => {
-    const details = describeOwn(policy, name === defaultPolicy);
+    const notes = describeSettings(policy);
+    if (name === defaultPolicy) notes.unshift("default");
+    const details = notes.length === 0 ? "" : ` (${notes.join(", ")})`;
     return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${details}`;
   });
+
   const more = policies.length - shown.length;
   return more === 0 ? lines : [...lines, `and ${more} more`];
 }
 
-function describeOwn(policy: PolicyOptions, isDefault: boolean): string {
-  const { coordination, maxOvershoot = 0, shadow = false, blockFor, overrides = [] } = policy;
-  const count = overrides.length;
+/** Returns a phrase for each notable setting of a policy, besides its limits. */
+function describeSettings(policy: PolicyOptions): string[] {
+  const { coordination, maxOvershoot = 0, minCredit, shadow, blockFor, overrides = [] } = policy;
   const plans = Object.keys(policy.plans ?? {});
-  const words = [
-    ...(isDefault ? ["default"] : []),
-    ...(coordination === undefined ? [] : [coordination]),
-    ...(maxOvershoot > 0 ? [`up to ${formatPercent(maxOvershoot)} over in the long run`] : []),
-    ...(policy.minCredit
-      ? [`a credit of at least ${formatNumber(policy.minCredit)} on each node`]
-      : []),
-    ...(plans.length === 0 ? [] : [`plans: ${listFirstNames(plans)}`]),
-    ...(shadow ? ["shadow: never denies"] : []),
-    ...(blockFor === undefined
-      ? []
-      : [`a denial blocks for ${formatDuration(parseDuration("blockFor", blockFor))}`]),
-    ...(count === 0 ? [] : [`${formatNumber(count)} override${count === 1 ? "" : "s"}`]),
-  ];
-  return words.length === 0 ? "" : ` (${words.join(", ")})`;
+
+  const notes: string[] = [];
+  if (coordination !== undefined) notes.push(coordination);
+  if (maxOvershoot > 0) notes.push(`up to ${formatPercent(maxOvershoot)} over in the long run`);
+  if (minCredit) notes.push(`a credit of at least ${formatNumber(minCredit)} on each node`);
+  if (plans.length > 0) notes.push(`plans: ${listFirstNames(plans)}`);
+  if (shadow) notes.push("shadow: never denies");
+  if (blockFor !== undefined) {
+    notes.push(`a denial blocks for ${formatDuration(parseDuration("blockFor", blockFor))}`);
+  }
+  if (overrides.length > 0) {
+    const noun = overrides.length === 1 ? "override" : "overrides";
+    notes.push(`${formatNumber(overrides.length)} ${noun}`);
+  }
+  return notes;
 }
 
 /** Formats labelled lines in two columns. A label appears once, and not at all if it has no lines. */

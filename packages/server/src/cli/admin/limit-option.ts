@@ -1,4 +1,4 @@
-// The option --limit: its text, and the limit of a policy that it changes.
+// Parses the option --limit, and merges it into the limit of a policy that it refers to.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit, PolicyOptions } from "tidegate";
@@ -22,34 +22,44 @@ export function parseLimit(text: string): Limit {
       text,
     );
   }
+
   const options = pairs.map((pair) => {
-    const [name, value = ""] = pair.split(/=(.*)/s);
-    return [name, /^(0|[1-9]\d*|true|false)$/.test(value) ? JSON.parse(value) : value || undefined];
+    const equalsAt = pair.indexOf("=");
+    return [pair.slice(0, equalsAt), parseValue(pair.slice(equalsAt + 1))];
   });
   return { algorithm, ...Object.fromEntries(options) };
 }
 
-/** Changes the limit with the id of each given one. Its other options stay, if the algorithm has them. */
-export function withLimits(
-  policy: string,
-  written: readonly Limit[],
-  given: readonly Limit[],
-): readonly Limit[] {
-  if (written.length === 0) return given;
-  const present = written.flatMap(validateLimit);
-  const limits = [...present];
-  for (const limit of given.flatMap((limit) =>
-    limit.algorithm === "burst" ? validateLimit(limit) : limit,
-  )) {
-    const index = findLimit(policy, present, limit);
-    const old = present[index]!;
-    if (limits[index] !== old) throw unmatched(present, `changes "${readLimitId(old)}" twice`);
-    limits[index] = { ...keepOptions([old], limit), name: old.name };
-  }
-  return limits;
+function parseValue(text: string): string | number | boolean | undefined {
+  if (text === "") return undefined;
+  if (text === "true" || text === "false") return text === "true";
+  return /^(0|[1-9]\d*)$/.test(text) ? Number(text) : text;
 }
 
-/** Gives an override's limit the other options of the one that it replaces, so that a raise moves no billing day. */
+/** Returns a policy's limits after each given limit has replaced its match. Options that were not given stay. */
+export function withLimits(
+  policy: string,
+  existing: readonly Limit[],
+  given: readonly Limit[],
+): readonly Limit[] {
+  if (existing.length === 0) return given;
+
+  // Validation also expands a burst into the two limits that it stands for.
+  const current = existing.flatMap(validateLimit);
+  const changes = given.flatMap((limit) =>
+    limit.algorithm === "burst" ? validateLimit(limit) : limit,
+  );
+
+  const replacements = new Map<Limit, Limit>();
+  for (const change of changes) {
+    const old = findMatch(policy, current, change);
+    if (replacements.has(old)) throw matchError(current, `changes "${readLimitId(old)}" twice`);
+    replacements.set(old, { ...inheritOptions([old], change), name: old.name });
+  }
+  return current.map((limit) => replacements.get(limit) ?? limit);
+}
+
+/** Fills in an override's limit from the limits that it replaces, so that raising a quota keeps its billing day. */
 export function completeOverride(
   policy: string,
   { limits, plans = {} }: PolicyOptions,
@@ -58,21 +68,21 @@ export function completeOverride(
 ): Limit {
   // A burst stands for two limits.
   if (limit.algorithm === "burst") return limit;
+
   const lists = plan === undefined ? [limits, ...Object.values(plans)] : [plans[plan] ?? []];
   const replaced = lists.flatMap((list) => {
     try {
-      const present = list.flatMap(validateLimit);
-      return present[findLimit(policy, present, limit)]!;
+      return findMatch(policy, list.flatMap(validateLimit), limit);
     } catch {
       // The service decides whether a limit without a match is added or rejected.
       return [];
     }
   });
-  return { ...keepOptions(replaced, limit), name: limit.name };
+  return { ...inheritOptions(replaced, limit), name: limit.name };
 }
 
 /** Adds the options on which all earlier limits agree, if the algorithm has them. */
-function keepOptions(earlier: readonly Limit[], limit: Limit): Limit {
+function inheritOptions(earlier: readonly Limit[], limit: Limit): Limit {
   const options = ALGORITHMS[limit.algorithm]?.options ?? {};
   const kept = Object.entries(earlier[0] ?? {}).filter(
     ([option, value]) =>
@@ -82,27 +92,34 @@ function keepOptions(earlier: readonly Limit[], limit: Limit): Limit {
   return Object.assign({ algorithm: limit.algorithm }, Object.fromEntries(kept), limit);
 }
 
-function findLimit(policy: string, present: readonly Limit[], limit: Limit): number {
-  const hasUnit = ({ unit }: Limit) => (limit.unit ?? unit) === unit;
-  if (present.length === 1 && limit.name === undefined && hasUnit(present[0]!)) return 0;
+/** Returns the limit of the policy that a given limit refers to. Throws if there is none. */
+function findMatch(policy: string, current: readonly Limit[], given: Limit): Limit {
+  const hasFittingUnit = ({ unit }: Limit) => given.unit === undefined || given.unit === unit;
+
+  // If the policy has a single limit, the given one need not identify it.
+  const sole = current.length === 1 ? current[0] : undefined;
+  if (sole !== undefined && given.name === undefined && hasFittingUnit(sole)) return sole;
+
   let id: string;
   try {
-    id = String(limit.name ?? readLimitId(limit));
+    id = String(given.name ?? readLimitId(given));
   } catch (error) {
-    throw unmatched(present, `needs a name, or all required options (${messageOf(error)})`);
+    throw matchError(current, `needs a name, or all required options (${messageOf(error)})`);
   }
-  const namesOf = (old: Limit) => [
-    readLimitId(old),
-    old.name ?? derivedName(policy, readLimitId(old), present.length),
+
+  const namesOf = (limit: Limit) => [
+    readLimitId(limit),
+    limit.name ?? derivedName(policy, readLimitId(limit), current.length),
   ];
-  const index = present.findIndex((old) => namesOf(old).includes(id) && hasUnit(old));
-  if (index >= 0) return index;
-  const unit = limit.name && limit.unit ? ` with the unit ${limit.unit}` : "";
-  throw unmatched(present, `"${id}"${unit} matches none of the policy's limits`);
+  const match = current.find((limit) => namesOf(limit).includes(id) && hasFittingUnit(limit));
+  if (match !== undefined) return match;
+
+  const unit = given.name && given.unit ? ` with the unit ${given.unit}` : "";
+  throw matchError(current, `"${id}"${unit} matches none of the policy's limits`);
 }
 
-function unmatched(present: readonly Limit[], problem: string): Error {
-  const ids = present.map((limit) => `name=${readLimitId(limit)} (${describeLimit(limit)})`);
+function matchError(current: readonly Limit[], problem: string): Error {
+  const ids = current.map((limit) => `name=${readLimitId(limit)} (${describeLimit(limit)})`);
   return new Error(
     `--limit ${problem}; use ${ids.join(" or ")}, or pass all limits that the policy should have, with --only`,
   );

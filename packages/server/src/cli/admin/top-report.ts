@@ -9,13 +9,21 @@ import {
 } from "../../base/words.ts";
 import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
-import { writeTable } from "../summary.ts";
+import { type TableRow, writeTable } from "../summary.ts";
 import { quote } from "./admin-report.ts";
 
-/** The parts of a history that `top` shows. */
+/** The fields of a history that `top` shows. */
 export interface TopTraffic extends Pick<History, "events" | "gaps"> {
   readonly title: string;
-  readonly policies: readonly Omit<PolicyHistory, "points" | "deniedWithoutKey">[];
+  readonly policies: readonly PolicyTraffic[];
+}
+
+type PolicyTraffic = Omit<PolicyHistory, "points" | "deniedWithoutKey">;
+
+/** A line of a ranking: a number, and the key or the limit that it belongs to. */
+interface Tally {
+  readonly count: number;
+  readonly text: string;
 }
 
 /** Returns the last minute, for a service without history. */
@@ -23,77 +31,98 @@ export function lastMinute(
   { traffic, degraded }: ServiceStatus,
   policy: string | undefined,
 ): TopTraffic {
-  const policies = traffic.filter(
-    (policyTraffic) =>
-      policyTraffic.policy === (policy ?? policyTraffic.policy) &&
-      policyTraffic.allowed + policyTraffic.denied > 0,
-  );
+  const policies = traffic
+    .filter((entry) => policy === undefined || entry.policy === policy)
+    .filter(({ allowed, denied }) => allowed + denied > 0);
   return { title: "The last minute", policies, events: [], gaps: degraded };
 }
 
-/** @param first the number of keys in each list. */
-export function writeTop({ title, policies, events, gaps }: TopTraffic, first: number): string {
+/** Lists the policies, most denied first, and the latest events. Each ranking has up to `maxKeys` keys. */
+export function writeTop({ title, policies, events, gaps }: TopTraffic, maxKeys: number): string {
+  const heading = [title, ...gaps];
+  if (policies.length === 0) heading.push("No requests.");
+  const sections = [`${heading.join("\n")}\n`];
+
   const sorted = policies.toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed);
-  const lines = events.map(
-    ({ at, until, text }) => [at, [printable(until ? `${text} (until ${until})` : text)]] as const,
-  );
-  return [
-    [title, ...gaps, ...(policies.length === 0 ? ["No requests."] : []), ""].join("\n"),
-    ...sorted.map((policyTraffic) => writePolicy(policyTraffic, first)),
-    ...(lines.length === 0 ? [] : [`Events\n${writeTable(lines.slice(-2 * first))}`]),
-  ].join("\n");
+  for (const traffic of sorted) sections.push(writePolicy(traffic, maxKeys));
+
+  const eventRows = events.slice(-2 * maxKeys).map(({ at, until, text }): TableRow => {
+    return [at, [printable(until ? `${text} (until ${until})` : text)]];
+  });
+  if (eventRows.length > 0) sections.push(`Events\n${writeTable(eventRows)}`);
+  return sections.join("\n");
 }
 
-function writePolicy(traffic: TopTraffic["policies"][number], first: number): string {
-  const { policy, allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys } = traffic;
-  const ranking = (
-    keys: readonly RankedKey[],
-    total = 0,
-    say = (ranked: RankedKey) => quote(ranked.key),
-  ) => {
-    const rows = keys.slice(0, first).map((ranked) => [ranked.count, say(ranked)] as const);
-    const rest = rows.reduce((left, [listed]) => left - listed, total);
-    return align(
-      rest > 0
-        ? [...rows, [rest, "more from keys that are not listed or were not recorded"]]
-        : rows,
-    );
-  };
+function writePolicy(traffic: PolicyTraffic, maxKeys: number): string {
+  const { policy, denied, shadowDenied } = traffic;
+  const rank = (keys: readonly RankedKey[], describe: (key: RankedKey) => string) =>
+    keys.slice(0, maxKeys).map((ranked) => ({ count: ranked.count, text: describe(ranked) }));
+
+  const mostDenied = rank(traffic.mostDenied, (ranked) => describeDenied(ranked, policy));
+  const mostShadowDenied = rank(traffic.mostShadowDenied, ({ key }) => quote(key));
+  const mostUsed = rank(traffic.mostUsed, ({ key }) => quote(key));
+  const table = writeTable([
+    ["Denied by", align(rankLimits(traffic))],
+    ["Most denied", align(withRemainder(mostDenied, denied))],
+    ["Shadow would deny", align(withRemainder(mostShadowDenied, shadowDenied))],
+    ["Most units", align(mostUsed)],
+  ]);
+  return `${policy}: ${describeTotals(traffic)}\n${table}`;
+}
+
+function describeTotals({
+  allowed,
+  denied,
+  degraded,
+  shadowDenied,
+  distinctKeys,
+}: PolicyTraffic): string {
+  const deniedShare = denied === 0 ? 0 : denied / (allowed + denied);
   const figures = [
     `${formatNumber(allowed)} allowed`,
-    `${formatNumber(denied)} denied (${formatPercent(denied / (allowed + denied || 1))})`,
-    ...(shadowDenied > 0 ? [`${formatNumber(shadowDenied)} allowed only by shadow mode`] : []),
-    ...(degraded > 0 ? [`${formatNumber(degraded)} answered without the store`] : []),
-    distinctKeys === 1 ? "one key" : `about ${formatNumber(distinctKeys)} keys`,
+    `${formatNumber(denied)} denied (${formatPercent(deniedShare)})`,
   ];
-  const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
-  // The only limit of a policy has the policy's name.
-  if (limits.length === 1 && limits[0]![0] === policy) limits.pop();
-  return `${policy}: ${figures.join(", ")}\n${writeTable([
-    ["Denied by", align(limits.map(([name, count]) => [count, DENIAL_WORDS.get(name) ?? name]))],
-    [
-      "Most denied",
-      ranking(traffic.mostDenied, denied, (ranked) => describeDenied(ranked, policy)),
-    ],
-    ["Shadow would deny", ranking(traffic.mostShadowDenied, shadowDenied)],
-    ["Most units", ranking(traffic.mostUsed)],
-  ])}`;
+  if (shadowDenied > 0) figures.push(`${formatNumber(shadowDenied)} allowed only by shadow mode`);
+  if (degraded > 0) figures.push(`${formatNumber(degraded)} answered without the store`);
+  figures.push(distinctKeys === 1 ? "one key" : `about ${formatNumber(distinctKeys)} keys`);
+  return figures.join(", ");
 }
 
-function describeDenied(
-  { key, limitName = "", cost = 1, since }: RankedKey,
-  policy: string,
-): string {
-  const costs = cost === 1 ? "" : `, at a cost of ${formatNumber(cost)}`;
-  const start = since ? `, since ${since}` : "";
-  const words = DENIAL_WORDS.get(limitName);
-  const by = words ? ` (${words})` : limitName === policy ? "" : ` by ${limitName}`;
-  return quote(key) + (limitName && by + costs + start);
+function rankLimits({ policy, deniedBy }: PolicyTraffic): Tally[] {
+  // The only limit of a policy has the policy's name, so listing it would add nothing.
+  const names = Object.keys(deniedBy);
+  if (names.length === 1 && names[0] === policy) return [];
+
+  return Object.entries(deniedBy)
+    .map(([name, count]) => ({ count, text: DENIAL_WORDS.get(name) ?? name }))
+    .sort((a, b) => b.count - a.count);
 }
 
-function align(rows: readonly (readonly [count: number, text: string])[]): string[] {
-  const width = Math.max(...rows.map(([count]) => formatNumber(count).length));
-  return rows.map(([count, text]) => `${formatNumber(count).padStart(width)}  ${text}`);
+/** Adds a line for the share of the total that the ranking does not show. */
+function withRemainder(tallies: readonly Tally[], total: number): readonly Tally[] {
+  const remainder = tallies.reduce((left, { count }) => left - count, total);
+  if (remainder <= 0) return tallies;
+  return [
+    ...tallies,
+    { count: remainder, text: "more from keys that are not listed or were not recorded" },
+  ];
+}
+
+function describeDenied({ key, limitName, cost = 1, since }: RankedKey, policy: string): string {
+  let text = quote(key);
+  if (!limitName) return text;
+
+  const cause = DENIAL_WORDS.get(limitName);
+  if (cause) text += ` (${cause})`;
+  else if (limitName !== policy) text += ` by ${limitName}`;
+  if (cost !== 1) text += `, at a cost of ${formatNumber(cost)}`;
+  if (since) text += `, since ${since}`;
+  return text;
+}
+
+function align(tallies: readonly Tally[]): string[] {
+  const width = Math.max(...tallies.map(({ count }) => formatNumber(count).length));
+  return tallies.map(({ count, text }) => `${formatNumber(count).padStart(width)}  ${text}`);
 }
 
 export function writeNodes({
@@ -101,25 +130,28 @@ export function writeNodes({
   nodes,
   degraded,
 }: Omit<ServiceStatus, "traffic">): string {
-  const warnings = degraded.map((line) => `${line}\n`).join("");
+  const warnings = degraded.length > 0 ? `${degraded.join("\n")}\n\n` : "";
   const table = writeTable(nodes.map((node) => [node.name, describeNode(node)]));
-  return `${warnings}${warnings && "\n"}${table}\nDeployment: ${deployment}\n`;
+  return `${warnings}${table}\nDeployment: ${deployment}\n`;
 }
 
 function describeNode(node: NodeStatus): string[] {
   const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
-  const { ready, draining, gossip } = readiness;
-  const written = node.isDashboard ? "dashboard" : `policy hash ${fileHash}`;
-  const state = draining ? "stopping" : ready ? "ready" : "not ready";
-  return [
-    `${state}, version ${version}, started at ${startedAt}, revision ${revision}, ${written}`,
-    ...(node.application ? [`application ${node.application}`] : []),
-    `store ${store}: ${readiness.store}`,
-    ...(gossip
-      ? [
-          `gossip: ${gossip.reachable} of ${gossip.nodes} nodes, ${formatDuration(gossip.lagMs)} behind at most`,
-        ]
-      : []),
-    ...problems.map((problem) => `problem: ${problem}`),
+  const source = node.isDashboard ? "dashboard" : `policy hash ${fileHash}`;
+  const lines = [
+    `${describeState(node)}, version ${version}, started at ${startedAt}, revision ${revision}, ${source}`,
   ];
+
+  if (node.application) lines.push(`application ${node.application}`);
+  lines.push(`store ${store}: ${readiness.store}`);
+  if (readiness.gossip) {
+    const { reachable, nodes, lagMs } = readiness.gossip;
+    lines.push(`gossip: ${reachable} of ${nodes} nodes, ${formatDuration(lagMs)} behind at most`);
+  }
+  return [...lines, ...problems.map((problem) => `problem: ${problem}`)];
+}
+
+function describeState({ readiness }: NodeStatus): string {
+  if (readiness.draining) return "stopping";
+  return readiness.ready ? "ready" : "not ready";
 }

@@ -4,7 +4,7 @@ import { type Cost, type Decision, isCounted, type KeyStatus, type Source } from
 import { isBlocked, MAX_UNITS } from "tidegate/internal/options";
 import { formatCost, formatDuration, formatNumber, formatPercent } from "../../base/words.ts";
 
-/** The sources that a sentence names. */
+/** The phrase for each source of a decision that is worth mentioning. */
 const SOURCES: Partial<Record<Source, string>> = {
   credit: "estimated by this node",
   fallback: "using this node's own count, because the store is unavailable",
@@ -14,7 +14,8 @@ const SOURCES: Partial<Record<Source, string>> = {
 };
 
 export function isDecision(body: unknown): body is Decision {
-  const { allowed, limit, remaining, resetAfterMs } = Object(body);
+  if (typeof body !== "object" || body === null) return false;
+  const { allowed, limit, remaining, resetAfterMs }: Partial<Decision> = body;
   return typeof allowed === "boolean" && [limit, remaining, resetAfterMs].every(Number.isFinite);
 }
 
@@ -34,42 +35,44 @@ export function describeDecision(
 
 function describeAllowed(decision: Decision): string {
   const { delayMs, soft, nearLimit, shadow, source, crossed = [] } = decision;
-  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${describeOwner(decision)})`;
-  const parts = [
-    delayMs > 0 ? `allowed after a wait of ${formatDuration(delayMs)}` : "allowed",
-    soft && "above a soft limit",
-    shadow && "only because the policy is in shadow mode",
-    SOURCES[source],
-    isUnlimited(decision) ? "no limit" : describeRemaining(decision),
-    nearLimit && !shadow && "near the limit",
-    ...crossed.map(
-      (crossing) => `reached ${formatPercent(crossing.threshold)} of ${crossing.limitName}`,
-    ),
-  ];
-  return `${parts.filter(Boolean).join(", ")}${describeReset(decision)} (${describeOwner(decision)})`;
+  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${describeDecider(decision)})`;
+
+  const phrases = [delayMs > 0 ? `allowed after a wait of ${formatDuration(delayMs)}` : "allowed"];
+  if (soft) phrases.push("above a soft limit");
+  if (shadow) phrases.push("only because the policy is in shadow mode");
+  if (SOURCES[source]) phrases.push(SOURCES[source]);
+  phrases.push(isUnlimited(decision) ? "no limit" : describeRemaining(decision));
+  if (nearLimit && !shadow) phrases.push("near the limit");
+  for (const { threshold, limitName } of crossed) {
+    phrases.push(`reached ${formatPercent(threshold)} of ${limitName}`);
+  }
+  return `${phrases.join(", ")}${describeReset(decision)} (${describeDecider(decision)})`;
 }
 
 function describeDenied(decision: Decision, cost: Cost): string {
-  const { retryAfterMs, resetAfterMs, limit } = decision;
-  const of = describeOwner(decision);
-  if (isBlocked(decision)) {
-    const endMs = retryAfterMs ?? resetAfterMs;
-    const end = endMs === 0 ? "" : ` for ${formatDuration(endMs)}`;
-    const above = `; after that, ${formatCost(cost)} is above its limits`;
-    return `denied, the key is blocked${end}${retryAfterMs === null && endMs > 0 ? above : ""} (${of})`;
-  }
+  const { retryAfterMs, limit, source } = decision;
+  const decider = describeDecider(decision);
+  if (isBlocked(decision)) return `denied, ${describeBlock(decision, cost)} (${decider})`;
   if (retryAfterMs === null) {
-    const above = `${formatCost(cost)} is above the limit of ${formatNumber(limit)}`;
-    return `denied, and retrying will not help: ${above} (${of})`;
+    const reason = `${formatCost(cost)} is above the limit of ${formatNumber(limit)}`;
+    return `denied, and retrying will not help: ${reason} (${decider})`;
   }
-  const parts = [
-    "denied",
-    SOURCES[decision.source],
-    decision.onlyHeld && "the units it needs are reserved for now",
-    `retry in ${formatDuration(retryAfterMs)}`,
-  ];
-  const left = isCounted(decision) ? `: ${describeRemaining(decision)}` : "";
-  return `${parts.filter(Boolean).join(", ")} (${of}${left})`;
+
+  const phrases = ["denied"];
+  if (SOURCES[source]) phrases.push(SOURCES[source]);
+  if (decision.onlyHeld) phrases.push("the units it needs are reserved for now");
+  phrases.push(`retry in ${formatDuration(retryAfterMs)}`);
+  const remaining = isCounted(decision) ? `: ${describeRemaining(decision)}` : "";
+  return `${phrases.join(", ")} (${decider}${remaining})`;
+}
+
+function describeBlock({ retryAfterMs, resetAfterMs }: Decision, cost: Cost): string {
+  const remainingMs = retryAfterMs ?? resetAfterMs;
+  if (remainingMs === 0) return "the key is blocked";
+
+  const block = `the key is blocked for ${formatDuration(remainingMs)}`;
+  const neverFits = retryAfterMs === null;
+  return neverFits ? `${block}; after that, ${formatCost(cost)} is above its limits` : block;
 }
 
 function describeReset({ resetAfterMs }: Pick<Decision, "resetAfterMs">): string {
@@ -81,10 +84,10 @@ function describeRemaining({ remaining, limit }: Pick<Decision, "remaining" | "l
 }
 
 /** Returns the policy, and the limit if it has a name of its own. */
-function describeOwner(decision: Decision): string {
+function describeDecider(decision: Decision): string {
   const { policy, limitName } = decision;
-  const own = limitName === policy || isBlocked(decision) || isUnlimited(decision);
-  return own ? policy : `${policy}, ${limitName}`;
+  const isPolicyEnough = limitName === policy || isBlocked(decision) || isUnlimited(decision);
+  return isPolicyEnough ? policy : `${policy}, ${limitName}`;
 }
 
 function isUnlimited({ limit, remaining, limitName }: Decision): boolean {

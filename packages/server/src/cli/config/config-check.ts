@@ -13,10 +13,11 @@ import {
   describePeers,
   describeRules,
   describeStore,
+  type TableRow,
   writeTable,
 } from "../summary.ts";
 
-const PING_MS = 10_000;
+const PING_TIMEOUT_MS = 10_000;
 
 /** Checks the file together with the environment variables, as `serve` does. */
 export async function checkConfig(
@@ -28,43 +29,55 @@ export async function checkConfig(
   const loaded = await loadConfiguration({ file, environment, directory });
   if ("problems" in loaded) failWithProblems(loaded, context);
   reportWarnings(loaded.warnings, context.stderr);
+
   const { configuration, variables } = loaded;
   if (ping) await pingRedis(configuration);
-  const { host, ports } = configuration;
+
   stdout.write(`${file} is valid. \`tidegate serve --config ${file}\` would serve:\n\n`);
-  stdout.write(
-    writeTable([
-      [
-        "Listens",
-        [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (admin)`],
-      ],
-      ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
-      ["Store", [describeStore(configuration)]],
-      ...describeAccess(configuration),
-      ...describePeers(configuration),
-      ...describeRules(configuration),
-      ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),
-    ]),
-  );
+  stdout.write(writeTable(summarize(configuration, variables)));
   return EXIT.ok;
+}
+
+function summarize(configuration: Configuration, variables: readonly string[]): TableRow[] {
+  const { host, ports, socket } = configuration;
+  return [
+    [
+      "Listens",
+      [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (admin)`],
+    ],
+    ["Socket", socket ? [socket] : []],
+    ["Store", [describeStore(configuration)]],
+    ...describeAccess(configuration),
+    ...describePeers(configuration),
+    ...describeRules(configuration),
+    ["Set by", variables.length > 0 ? [variables.join(", ")] : []],
+  ];
 }
 
 /** Opens no limiter, because the running nodes would count it as one of them. */
 async function pingRedis(configuration: Configuration): Promise<void> {
-  if (configuration.store === "memory")
+  if (configuration.store === "memory") {
     throw new CommandError(
       "--ping needs a Redis, but the store is in memory",
       "Set store or TIDEGATE_STORE to its URL. With Helm, check that the key url of counts.redisSecret is not empty.",
     );
+  }
+
   const { redisStore } = await import("tidegate/redis");
   const store = unwrapStore(
     redisStore({ ...toRedisOptions(configuration.redis), url: configuration.store }),
   );
   const { remote } = store as Extract<AnyStore, { isShared: true }>;
+
+  // Attaching opens the connection. There is no limiter to attach, hence the undefined.
   remote.attach(undefined);
   try {
-    if (!(await within(PING_MS, systemTimers, Promise.resolve(remote.connecting()))))
-      throw new Error(`no answer within ${PING_MS} ms`);
+    const isConnected = await within(
+      PING_TIMEOUT_MS,
+      systemTimers,
+      Promise.resolve(remote.connecting()),
+    );
+    if (!isConnected) throw new Error(`no answer within ${PING_TIMEOUT_MS} ms`);
   } catch (error) {
     throw new CommandError(
       `the store ${describeStore(configuration)} is unavailable: ${reasonOf(error)}`,

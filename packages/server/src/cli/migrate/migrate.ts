@@ -8,7 +8,7 @@ import { connectRedis } from "tidegate/internal/redis";
 import { type ChangeLog, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
-import { loadConfiguration } from "../../configuration.ts";
+import { type Configuration, loadConfiguration } from "../../configuration.ts";
 import { SavedChanges } from "../../node/changes/saved-changes.ts";
 import {
   directoryWithoutRedis,
@@ -21,9 +21,11 @@ import { pathsIn } from "../../node/database/database-paths.ts";
 import { needsStore, toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
-import { moveCounts } from "./move-counts.ts";
+import { moveCounts, type Target } from "./move-counts.ts";
 
-const CONNECT_MS = 5_000;
+const CONNECT_TIMEOUT_MS = 5_000;
+/** The change log in Redis is opened in the name of a node. This command has no status to report. */
+const NODE = { name: "tidegate migrate", report: () => Promise.reject(new Error("no service")) };
 
 interface MigrateOptions {
   readonly config?: string;
@@ -34,56 +36,42 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   const { environment, directory, stdout, stderr } = context;
   const loaded = await loadConfiguration({ file: config, environment, directory });
   if ("problems" in loaded) failWithProblems(loaded, context);
+
   const source = { file: loaded.file, directory };
   const settings = withDataPaths(loaded.configuration, source);
-  if (settings.store === "memory")
+  if (settings.store === "memory") {
     throw new CommandError(
       'store is "memory"',
       "Set store in the configuration file, or TIDEGATE_STORE, to the URL of your Redis.",
     );
+  }
+
   const databases = await openDatabases(
     from ? resolve(directory, from) : directoryWithoutRedis(settings, source),
   );
   const { prefix } = settings.redis;
   const redis = connectRedis(settings.store, toRedisOptions(settings.redis));
-  const node = { name: "tidegate migrate", report: () => Promise.reject(new Error("no service")) };
-  const shared = new ThroughRedis(redis, prefix, node, systemTimers);
+  const redisLog = new ThroughRedis(redis, prefix, NODE, systemTimers);
   const warn = (warning: string) => reportWarnings([warning], stderr);
   try {
-    await redis.send(`${prefix}:{ping}`, ["MGET", `${prefix}:{ping}`], CONNECT_MS);
+    // Fail early if Redis is unreachable, or denies access to the prefix.
+    await redis.send(`${prefix}:{ping}`, ["MGET", `${prefix}:{ping}`], CONNECT_TIMEOUT_MS);
     for (const database of databases) {
-      const saved = new SavedChanges(database);
-      const log = await saved.read();
-      stdout.write(
-        `${database.path}\n  changes in Redis: ${log ? await moveChanges(log, shared, warn) : 0}\n`,
-      );
-      if (log && !database.isInUse) await saved.save(log);
-      const { added, known } = await moveCounts(database, { redis, prefix, warn });
-      stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
+      await migrateDatabase(database, redisLog, { redis, prefix, warn }, context);
     }
-    for (const { path } of databases)
+    for (const { path } of databases) {
       await writeFile(join(dirname(path), MIGRATED), `${systemTimers.timestamp()}\n`);
+    }
   } catch (error) {
     throw new CommandError(
       `the migration is not complete: ${messageOf(error)}`,
       "Fix the problem and run the command again. Nothing will be counted twice.",
     );
   } finally {
-    await Promise.all([shared, ...databases].map((open) => open.close()));
+    await Promise.all([redisLog, ...databases].map((open) => open.close()));
   }
-  for (const [name, { coordination = settings.coordination }] of Object.entries(
-    settings.policies,
-  )) {
-    if (coordination && !needsStore(coordination))
-      warn(
-        `policy ${name} has the coordination ${coordination}; set central or hybrid to use its counts in Redis`,
-      );
-    if (coordination === "hybrid")
-      warn(
-        `policy ${name} has the coordination hybrid, which gives credit even to keys that block() or blockFor has ` +
-          "blocked; if it has such keys, block them with `tidegate block`",
-      );
-  }
+
+  warnOfCoordinations(settings, warn);
   stdout.write(`Migrated to ${redactUrl(settings.store)}.\n`);
   return EXIT.ok;
 }
@@ -91,16 +79,10 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
 /** @throws CommandError if the directory has no data, or a service still counts in it. */
 async function openDatabases(directory: string): Promise<Database[]> {
   const databases: Database[] = [];
-  for (const folder of await nodeFoldersIn(directory))
-    for (const path of pathsIn(folder)) {
-      const database = await new Database().openFile(path);
-      databases.push(database);
-      if (database.isInUse && (await database.readMeta<Owner>("owner"))?.savesCounts)
-        throw new CommandError(
-          `a running service is still saving its counts in ${database.path}`,
-          "Stop it, or restart it with Redis as its store. Then run the command again.",
-        );
-    }
+  for (const folder of await nodeFoldersIn(directory)) {
+    for (const path of pathsIn(folder)) databases.push(await openIdleDatabase(path));
+  }
+
   if (databases.length > 0) return databases;
   throw new CommandError(
     `${directory} contains no database of a service, such as port-8080/tidegate.db`,
@@ -108,26 +90,81 @@ async function openDatabases(directory: string): Promise<Database[]> {
   );
 }
 
-/** Returns the number of changes. Redis ignores those that it already has. */
+/** A service may have the database open, as long as it saves no counts in it. */
+async function openIdleDatabase(path: string): Promise<Database> {
+  const database = await new Database().openFile(path);
+  const owner = database.isInUse ? await database.readMeta<Owner>("owner") : undefined;
+  if (!owner?.savesCounts) return database;
+
+  throw new CommandError(
+    `a running service is still saving its counts in ${database.path}`,
+    "Stop it, or restart it with Redis as its store. Then run the command again.",
+  );
+}
+
+async function migrateDatabase(
+  database: Database,
+  redisLog: ThroughRedis,
+  target: Target,
+  { stdout }: Context,
+): Promise<void> {
+  const saved = new SavedChanges(database);
+  const log = await saved.read();
+  const changes = log ? await moveChanges(log, redisLog, target.warn) : 0;
+  stdout.write(`${database.path}\n  changes in Redis: ${changes}\n`);
+  // The log may have adopted the secret of Redis.
+  if (log && !database.isInUse) await saved.save(log);
+
+  const { added, known } = await moveCounts(database, target);
+  stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
+}
+
+/**
+ * Adds the changes to Redis, which ignores those that it already has, and returns their number. Both logs end up with
+ * the same secret, so that they belong to one deployment: that of Redis, if it has one.
+ */
 async function moveChanges(
   log: ChangeLog,
-  shared: ThroughRedis,
-  warn: (warning: string) => void,
+  redisLog: ThroughRedis,
+  warn: Target["warn"],
 ): Promise<number> {
-  const head = await shared.read(log.digest, 0);
-  if (head.secret === "")
-    await shared.write({ head: { ...head, secret: log.secret }, added: [], removed: [] });
-  // From now on, the file belongs to this deployment.
-  else log.secret = head.secret;
-  // The nodes would take older changes for deleted ones.
+  const head = await redisLog.read(log.digest, 0);
+  if (head.secret === "") {
+    await redisLog.write({ head: { ...head, secret: log.secret }, added: [], removed: [] });
+  } else {
+    log.secret = head.secret;
+  }
+
+  // The nodes would take changes from before the compaction for deleted ones.
   const changes = log.changes.filter(({ at }) => at > head.compactedAt);
-  if (changes.length < log.changes.length)
+  if (changes.length < log.changes.length) {
     warn(
       `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; reapply any that ` +
         "are missing",
     );
-  for (const added of splitIntoPages(changes))
-    if (!(await shared.write({ added, removed: [] })))
-      throw new Error("the change log in Redis was replaced");
+  }
+
+  for (const added of splitIntoPages(changes)) {
+    const isWritten = await redisLog.write({ added, removed: [] });
+    if (!isWritten) throw new Error("the change log in Redis was replaced");
+  }
   return changes.length;
+}
+
+/** Warns about policies that will not use the migrated counts as the user may expect. */
+function warnOfCoordinations(settings: Configuration, warn: Target["warn"]): void {
+  for (const [name, policy] of Object.entries(settings.policies)) {
+    const coordination = policy.coordination ?? settings.coordination;
+    if (coordination && !needsStore(coordination)) {
+      warn(
+        `policy ${name} has the coordination ${coordination}; set central or hybrid to use its counts in Redis`,
+      );
+    }
+    if (coordination === "hybrid") {
+      warn(
+        `policy ${name} has the coordination hybrid, which gives credit even to keys that block() or blockFor has ` +
+          "blocked; if it has such keys, block them with `tidegate block`",
+      );
+    }
+  }
 }

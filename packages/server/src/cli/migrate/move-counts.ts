@@ -1,4 +1,5 @@
-// Adds the counts of one database to Redis.
+// Adds the counts of one database to Redis. They are tagged with an id of the database, so that a second run adds
+// nothing twice.
 
 import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
@@ -10,7 +11,7 @@ import type { SaveTimes } from "../../node/counts/counts-clock.ts";
 import { GOSSIP, readCounts } from "../../node/counts/read-counts.ts";
 import type { Database, Owner } from "../../node/database/database.ts";
 
-interface Target {
+export interface Target {
   readonly redis: RedisCommands;
   readonly prefix: string;
   readonly warn: (warning: string) => void;
@@ -20,19 +21,18 @@ interface Target {
 const MAX_BYTES = 2 ** 29;
 const KEYS_IN_FLIGHT = 32;
 
+/** Returns the number of keys for each outcome. `known` keys were added by an earlier run. */
 export async function moveCounts(database: Database, { redis, prefix, warn }: Target) {
-  const { store, digest, version } = await load(database, warn);
-  // The digest gives a copy the same id. The name of an empty file keeps it if a service uses the database again.
-  const folder = dirname(database.path);
-  const start = `${basename(database.path)}.id-`;
-  const file = (await namesIn(folder)).find((name) => name.startsWith(start)) ?? start + digest;
-  await writeFile(join(folder, file), "");
-  const source = { id: file.slice(start.length), version };
+  const { store, digest, version } = await loadCounts(database, warn);
+  const source = { id: await ensureSourceId(database, digest), version };
   const nameOf = createKeyNames(prefix, undefined);
   const totals = { added: 0, known: 0, unused: 0, shared: 0 };
+
+  // All workers take their keys from one iterator.
   const keys = store.keys();
   const work = async () => {
     for (const { policy, key, limits, state } of keys) {
+      // A number in place of a key stands for a counter that several keys shared.
       const outcome =
         typeof key === "number"
           ? "shared"
@@ -41,14 +41,30 @@ export async function moveCounts(database: Database, { redis, prefix, warn }: Ta
     }
   };
   await Promise.all(Array.from({ length: KEYS_IN_FLIGHT }, work));
-  if (totals.shared > 0)
+
+  if (totals.shared > 0) {
     warn(
       `${database.path} has counts that several keys shared while the memory was full; those counts are not moved`,
     );
+  }
   return totals;
 }
 
-async function load(database: Database, warn: Target["warn"]) {
+/**
+ * Returns the id of the database. At first it is the digest of the counts, so a copy has the same id. The name of an
+ * empty file then keeps it, in case a service changes the counts afterwards.
+ */
+async function ensureSourceId(database: Database, digest: string): Promise<string> {
+  const folder = dirname(database.path);
+  const prefix = `${basename(database.path)}.id-`;
+  const existing = (await namesIn(folder)).find((name) => name.startsWith(prefix));
+  const id = existing?.slice(prefix.length) ?? digest;
+
+  await writeFile(join(folder, prefix + id), "");
+  return id;
+}
+
+async function loadCounts(database: Database, warn: Target["warn"]) {
   const store = new SavedStore({ maxBytes: MAX_BYTES });
   const reader = store.reader();
   const hash = createHash("sha256");
@@ -60,8 +76,9 @@ async function load(database: Database, warn: Target["warn"]) {
   });
   if (fault) warn(`${database.path} is damaged (${fault}); only its intact rows are moved`);
   if (hasGossip) warn(`${database.path} has gossip counts; they are not moved`);
+
   const times = await database.readMeta<SaveTimes>("times");
-  // Two services may have equal counts.
+  // Two services may have equal counts, so the digest also covers the owner and the times.
   hash.update(JSON.stringify([(await database.readMeta<Owner>("owner"))?.name, times]));
   return { store, digest: hash.digest("hex").slice(0, 12), version: times?.latestMs ?? 0 };
 }

@@ -1,4 +1,5 @@
-// Replays a log against a ladder of limits, with the real algorithms on the time of the log.
+// Replays a log against a ladder of limits, with the real algorithms on the time of the log. A rung of the ladder is
+// one limit to try.
 
 import { createLimiter, type Limit, manualClock } from "tidegate";
 import type { Log } from "tidegate-simulator";
@@ -27,24 +28,45 @@ interface LoggedCaller {
 /** Each rung is just enough for this share of the callers. */
 const QUANTILES = [0.5, 0.75, 0.9, 0.95, 0.99, 0.999, 1];
 const ROUND_NUMBERS = [1, 1.5, 2, 3, 5, 7, 10];
+/** No two neighbouring rungs are much more than this factor apart. */
+const GAP_FACTOR = 3;
 const MAX_LISTED = 10;
-const PROGRESS_STEPS = 10_000;
+const REQUESTS_PER_REPORT = 10_000;
 
 type Callers = ReadonlyMap<string, LoggedCaller>;
 
-/** Returns the callers by their keys. */
+interface LadderOptions {
+  /** The units per window of each rung. */
+  readonly steps: readonly number[];
+  readonly limitOf: (units: number) => Limit;
+  readonly report: ReportProgress;
+}
+
+/** The number of denied requests of each caller that has any. */
+type Denials = Map<LoggedCaller, number>;
+
+/** Returns the callers by their keys, each with its peak in a sliding window. */
 export function findCallers({ requests }: Log, windowMs: number, report: ReportProgress): Callers {
   const callers = new Map<string, LoggedCaller>();
   // A second iterator follows one window behind, because a long window may not fit in memory.
   const expiring = requests[Symbol.iterator]();
   let oldest = expiring.next().value;
-  let count = 0;
+
+  let done = 0;
   for (const { atMs, key, cost } of requests) {
-    if (count++ % PROGRESS_STEPS === 0) report("peak rates", count / requests.length);
-    for (; oldest.atMs <= atMs - windowMs; oldest = expiring.next().value)
+    if (done % REQUESTS_PER_REPORT === 0) report("peak rates", (done + 1) / requests.length);
+    done += 1;
+
+    while (oldest.atMs <= atMs - windowMs) {
       callers.get(oldest.key)!.inWindow -= oldest.cost;
-    const caller = callers.get(key) ?? { key, requests: 0, units: 0, inWindow: 0, peak: 0 };
-    if (caller.requests === 0) callers.set(key, caller);
+      oldest = expiring.next().value;
+    }
+
+    let caller = callers.get(key);
+    if (caller === undefined) {
+      caller = { key, requests: 0, units: 0, inWindow: 0, peak: 0 };
+      callers.set(key, caller);
+    }
     caller.requests += 1;
     caller.units += cost;
     caller.inWindow += cost;
@@ -56,57 +78,72 @@ export function findCallers({ requests }: Log, windowMs: number, report: ReportP
 /** Returns round numbers of units per window, from the peak of the median caller to that of the busiest. */
 export function chooseSteps(callers: Callers): number[] {
   const peaks = Float64Array.from(callers.values(), ({ peak }) => peak).sort();
-  const steps = QUANTILES.map((share) => Math.max(1, peaks[Math.ceil(share * peaks.length) - 1]!));
+  const peakAt = (quantile: number) => Math.max(1, peaks[Math.ceil(quantile * peaks.length) - 1]!);
+  const steps = QUANTILES.map(peakAt);
+
   // The busiest caller is often far above the others, so further rungs fill the gaps.
-  for (let units = steps[0]!; units < peaks.at(-1)!; units *= 3) steps.push(units);
-  return steps.map((peak) => {
-    const scale = 10 ** Math.floor(Math.log10(peak));
-    return scale * ROUND_NUMBERS.find((round) => round * scale >= peak)!;
-  });
+  for (let units = peakAt(0.5); units < peakAt(1); units *= GAP_FACTOR) steps.push(units);
+  return steps.map(roundUp);
+}
+
+function roundUp(units: number): number {
+  const scale = 10 ** Math.floor(Math.log10(units));
+  return scale * ROUND_NUMBERS.find((round) => round * scale >= units)!;
 }
 
 /** Returns the rungs, highest first. */
 export async function replayLadder(
   log: Log,
   callers: Callers,
-  {
-    steps,
-    limitOf,
-    report,
-  }: { steps: readonly number[]; limitOf: (units: number) => Limit; report: ReportProgress },
+  { steps, limitOf, report }: LadderOptions,
 ): Promise<Rung[]> {
   const clock = manualClock(new Date(log.startMs));
-  const trials = [...new Set(steps)]
-    .sort((a, b) => b - a)
-    .map((units) => {
-      const limit = limitOf(units);
-      const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
-      return { units, limit, limiter, denials: new Map<LoggedCaller, number>() };
-    });
-  let count = 0;
+  const descending = [...new Set(steps)].sort((a, b) => b - a);
+  const trials = descending.map((units) => {
+    const limit = limitOf(units);
+    const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
+    const denials: Denials = new Map();
+    return { units, limit, limiter, denials };
+  });
+
+  let done = 0;
   for (const { atMs, key, cost } of log.requests) {
-    if (count++ % PROGRESS_STEPS === 0) report("limits", count / log.requests.length);
+    if (done % REQUESTS_PER_REPORT === 0) report("limits", (done + 1) / log.requests.length);
+    done += 1;
+
     const caller = callers.get(key)!;
     clock.setUs(Math.round((log.startMs + atMs) * 1_000));
     for (const { units, limiter, denials } of trials) {
-      // No algorithm denies a caller if its whole traffic fits, or twice its peak. So most callers need no memory.
-      if (Math.min(caller.units, 2 * caller.peak) <= units) continue;
-      if (!limiter.checkNow({ policy: "log", key, cost })!.allowed)
-        denials.set(caller, (denials.get(caller) ?? 0) + 1);
+      // Skipping these callers keeps most keys out of the limiter's memory.
+      if (isNeverDenied(caller, units)) continue;
+      const { allowed } = limiter.checkNow({ policy: "log", key, cost })!;
+      if (!allowed) denials.set(caller, (denials.get(caller) ?? 0) + 1);
     }
   }
+
+  for (const { limiter } of trials) await limiter.close();
+  return toRungs(trials);
+}
+
+/** No algorithm denies a caller if the limit fits its whole traffic, or twice its peak. */
+function isNeverDenied(caller: LoggedCaller, units: number): boolean {
+  return caller.units <= units || 2 * caller.peak <= units;
+}
+
+/** @param trials highest limit first. */
+function toRungs(trials: readonly { units: number; limit: Limit; denials: Denials }[]): Rung[] {
   const rungs: Rung[] = [];
-  const hit = new Set<LoggedCaller>();
-  for (const { units, limit, limiter, denials } of trials) {
+  const deniedHigherUp = new Set<LoggedCaller>();
+  for (const { units, limit, denials } of trials) {
     const deniedRequests = [...denials.values()].reduce((sum, denied) => sum + denied, 0);
-    await limiter.close();
     const hitFirst = [...denials]
-      .filter(([caller]) => !hit.has(caller))
-      .sort((a, b) => b[1] - a[1])
-      .slice(0, MAX_LISTED)
-      .map(([{ key, requests }, denied]) => ({ key, requests, denied }));
-    for (const caller of denials.keys()) hit.add(caller);
+      .filter(([caller]) => !deniedHigherUp.has(caller))
+      .map(([{ key, requests }, denied]) => ({ key, requests, denied }))
+      .sort((a, b) => b.denied - a.denied)
+      .slice(0, MAX_LISTED);
     rungs.push({ units, limit, deniedCallers: denials.size, deniedRequests, hitFirst });
+
+    for (const caller of denials.keys()) deniedHigherUp.add(caller);
   }
   return rungs;
 }

@@ -21,6 +21,8 @@ interface RecommendFlags extends LogFields {
   readonly json?: boolean;
 }
 
+const CALLERS_PER_RUNG = 3;
+
 type Recommendation = Awaited<ReturnType<typeof evaluate>>;
 
 /** @throws CommandError if the log or an option is wrong. */
@@ -29,37 +31,37 @@ export async function recommend(files: readonly string[], flags: RecommendFlags,
     throw new CommandError(messageOf(error));
   });
   const json = `${printable(JSON.stringify(result))}\n`;
-  context.stdout.write(flags.json ? json : writeLadder(result, flags));
+  context.stdout.write(flags.json ? json : writeRecommendation(result, flags));
   return EXIT.ok;
 }
 
 async function evaluate(files: readonly string[], flags: RecommendFlags, context: Context) {
-  const { algorithm, window, policy } = flags;
+  const { window, policy } = flags;
+  const { stderr } = context;
   const windowMs = parseDuration("--window", window);
   validateName("--policy", policy);
-  const { stderr } = context;
+
   const { log } = await openLog(files, flags, context);
   const { durationMs } = log;
-  if (log.hasWholeSeconds && windowMs < 1_000)
+  if (log.hasWholeSeconds && windowMs < 1_000) {
     stderr.write(
       `warning: the log has whole seconds, so the limits for --window ${window} are guesses\n`,
     );
-  if (durationMs < windowMs)
+  }
+  if (durationMs < windowMs) {
     stderr.write(
       `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
     );
+  }
+
   const callers = await withProgress(stderr, (report) => findCallers(log, windowMs, report));
-  const limitOf = (units: number) => {
-    const options =
-      algorithm === "token-bucket"
-        ? { capacity: units, refill: `${units}/${window}` }
-        : { limit: units, window };
-    return { algorithm, ...options } as Limit;
-  };
   const steps = flags.ladder ?? chooseSteps(callers);
+  const limitOf = (units: number) => createLimit(units, flags);
   const ladder = await withProgress(stderr, (report) =>
     replayLadder(log, callers, { steps, limitOf, report }),
   );
+
+  // The ladder descends, so the last acceptable rung is the lowest.
   const chosen = ladder.findLast((rung) => 100 * rung.deniedCallers <= flags.deny * callers.size);
   return {
     requests: log.requests.length,
@@ -67,57 +69,101 @@ async function evaluate(files: readonly string[], flags: RecommendFlags, context
     durationMs,
     ladder,
     recommended: chosen?.units ?? null,
-    command: chosen ? formatCommand(policy, chosen) : null,
+    command: chosen ? writeTrialCommand(policy, chosen) : null,
     simulateCommand: chosen ? writeSimulateCommand(files, flags, chosen) : null,
   };
 }
 
-function writeSimulateCommand(files: readonly string[], flags: LogFields, { limit }: Rung): string {
-  const inShell = (word: string) =>
-    /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-  const fields = (["key", "cost", "time"] as const).map((name) =>
-    flags[name] ? ` --${name} ${inShell(flags[name])}` : "",
-  );
-  return `tidegate simulate ${files.map(inShell).join(" ")} --limit "${writeLimit(limit)}"${fields.join("")}`;
+function createLimit(units: number, { algorithm, window }: RecommendFlags): Limit {
+  const options =
+    algorithm === "token-bucket"
+      ? { capacity: units, refill: `${units}/${window}` }
+      : { limit: units, window };
+  return { algorithm, ...options } as Limit;
 }
 
-function formatCommand(policy: string, { limit }: Rung): string {
+function writeSimulateCommand(files: readonly string[], flags: LogFields, { limit }: Rung): string {
+  const words = [
+    "tidegate simulate",
+    ...files.map(quoteForShell),
+    `--limit "${writeLimit(limit)}"`,
+  ];
+  for (const name of ["key", "cost", "time"] as const) {
+    if (flags[name]) words.push(`--${name}`, quoteForShell(flags[name]));
+  }
+  return words.join(" ");
+}
+
+function quoteForShell(word: string): string {
+  return /^[\w./:@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+function writeTrialCommand(policy: string, { limit }: Rung): string {
   const options = `--shadow --limit "${writeLimit(limit)}" --reason "recommended from a log"`;
   return `tidegate policy set ${policy}-trial ${options}`;
 }
 
-function writeLadder(result: Recommendation, { algorithm, window, deny }: RecommendFlags): string {
-  const { requests, callers, durationMs, ladder, recommended, command, simulateCommand } = result;
-  const share = (part: number, all: number) =>
-    `${formatPercent(part / all)} (${formatNumber(part)})`;
-  const rows = [
-    [`  per ${window}`, "callers denied", "requests denied", "hit first at this limit"],
-    ...ladder.flatMap(({ units, deniedCallers, deniedRequests, hitFirst }) => {
-      const [first = "", ...others] = hitFirst.slice(0, 3).map((caller) => {
-        return `${quote(caller.key)}: ${formatNumber(caller.denied)} of ${formatNumber(caller.requests)}`;
-      });
-      const label = `${units === recommended ? ">" : " "} ${formatNumber(units)}`;
-      return [
-        [label, share(deniedCallers, callers), share(deniedRequests, requests), first],
-        ...others.map((other) => ["", "", "", other]),
-      ];
-    }),
+function writeRecommendation(result: Recommendation, flags: RecommendFlags): string {
+  const { requests, callers, durationMs, ladder } = result;
+  const traffic = `${formatNumber(requests)} requests of ${formatNumber(callers)} callers`;
+  const heading = `${traffic} in ${formatDuration(durationMs)}, against a ${flags.algorithm} for each caller:`;
+
+  const table = alignColumns([
+    [`  per ${flags.window}`, "callers denied", "requests denied", "hit first at this limit"],
+    ...ladder.flatMap((rung) => toRows(rung, result)),
+  ]);
+  return `${heading}\n\n${table}\n\n${writeAdvice(result, flags)}\n`;
+}
+
+/** Returns the row of a rung, and one more for each further caller that it lists. */
+function toRows(rung: Rung, { callers, requests, recommended }: Recommendation): string[][] {
+  const [firstCaller = "", ...otherCallers] = rung.hitFirst
+    .slice(0, CALLERS_PER_RUNG)
+    .map(
+      (caller) =>
+        `${quote(caller.key)}: ${formatNumber(caller.denied)} of ${formatNumber(caller.requests)}`,
+    );
+  const marker = rung.units === recommended ? ">" : " ";
+
+  return [
+    [
+      `${marker} ${formatNumber(rung.units)}`,
+      formatShare(rung.deniedCallers, callers),
+      formatShare(rung.deniedRequests, requests),
+      firstCaller,
+    ],
+    ...otherCallers.map((caller) => ["", "", "", caller]),
   ];
-  const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]!.length)));
-  const lines = rows.map((row) => row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("   "));
+}
+
+function formatShare(denied: number, total: number): string {
+  return `${formatPercent(denied / total)} (${formatNumber(denied)})`;
+}
+
+function alignColumns(rows: readonly string[][]): string {
+  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  const lines = rows.map((row) =>
+    row.map((cell, column) => cell.padEnd(widthOf(column))).join("   "),
+  );
+  return lines.map((line) => line.trimEnd()).join("\n");
+}
+
+function writeAdvice(result: Recommendation, { window, deny }: RecommendFlags): string {
+  const { recommended, command, simulateCommand } = result;
   const bound = `at most ${deny} % of the callers`;
-  const advice =
-    recommended === null
-      ? `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`
-      : `${formatNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.\n` +
-        `Look at its share of requests: busy callers may be your best customers.\n` +
-        `To try it on live traffic, create a shadow policy and check it along with the current one:\n\n` +
-        `  ${command}\n\nTo see who is denied, and when:\n\n  ${simulateCommand}`;
-  const head =
-    `${formatNumber(requests)} requests of ${formatNumber(callers)} callers ` +
-    `in ${formatDuration(durationMs)}`;
-  const table = lines.map((line) => line.trimEnd()).join("\n");
-  return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;
+  if (recommended === null) {
+    return `None of these limits denies ${bound}. Pass higher ones in --ladder, or raise --deny.`;
+  }
+
+  return `${formatNumber(recommended)} per ${window} is the lowest of these limits that denies ${bound}.
+Look at its share of requests: busy callers may be your best customers.
+To try it on live traffic, create a shadow policy and check it along with the current one:
+
+  ${command}
+
+To see who is denied, and when:
+
+  ${simulateCommand}`;
 }
 
 /** Returns a limit as `--limit` takes it. */

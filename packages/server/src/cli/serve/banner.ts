@@ -35,56 +35,79 @@ const MINIMAL_FILE = `
 
 /** Returns the banner. It contains no password. */
 export function writeBanner(facts: BannerFacts): string {
+  // `tidegate dashboard` has only the admin port.
+  return facts.addresses.http === undefined
+    ? writeDashboardBanner(facts)
+    : writeServiceBanner(facts);
+}
+
+function writeServiceBanner(facts: BannerFacts): string {
+  const hasFile = facts.file !== undefined;
+  const invitation = hasFile ? "Send a request:" : "Send a request. The sixth in a row is denied:";
+  const hint = hasFile
+    ? ""
+    : `\n  To serve your own limits, write them to tidegate.yaml. They apply at once:\n${MINIMAL_FILE}`;
+  const { curl, grpcurl } = writeExampleCommands(facts);
+
+  return `
+  Tidegate ${facts.version} is listening.
+
+${writeServiceTable(facts)}${describePortVariables(facts)}
+  ${invitation}
+
+    ${curl}
+    ${grpcurl}
+${hint}
+  Ctrl-C stops it.
+
+`;
+}
+
+function writeServiceTable(facts: BannerFacts): string {
   const { addresses, configuration, file } = facts;
-  const { http, grpc, admin } = addresses;
-  if (http === undefined) return writeDashboardBanner(facts);
-  const policy =
-    "login" in configuration.policies
-      ? "login"
-      : (Object.keys(configuration.policies)[0] ?? "POLICY");
-  const body = `{"policy":"${policy}","key":"user:42"}`;
-  const scheme = configuration.tls.cert === undefined ? "http" : "https";
-  const flags = formatCredentialFlags(configuration, policy);
-  const url = `${scheme}://${authority(http)}`;
+  const httpUrl = urlOf(addresses.http, configuration);
+  const adminUrl = urlOf(addresses.admin, configuration);
   const down = facts.storeAnswers
     ? ""
     : ", not reachable yet (see the log): until then, each policy follows its onStoreFailure";
-  const table = writeTable([
-    ["HTTP", [url, ...(configuration.socket ? [`unix:${configuration.socket}`] : [])]],
-    ["gRPC", [authority(grpc)]],
-    ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
-    ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
+
+  return writeTable([
+    ["HTTP", configuration.socket ? [httpUrl, `unix:${configuration.socket}`] : [httpUrl]],
+    ["gRPC", [authority(addresses.grpc)]],
+    ["Admin", [`${adminUrl} (dashboard)`]],
+    ["Metrics", [`${adminUrl}/metrics`]],
     ["Store", [`${describeStore(configuration, facts.isUnwritable)}${down}`]],
     ...describeAccess(configuration),
     ...describePeers(configuration, addresses.peers?.port),
-    ...describeRules(
-      configuration,
-      (frontend) => addresses[frontend] && authority(addresses[frontend]),
-    ),
+    ...describeRules(configuration, (frontend) => {
+      const address = addresses[frontend];
+      return address === undefined ? undefined : authority(address);
+    }),
     ["From", [file ?? "no file: example policies"]],
   ]);
-  const plain = configuration.tls.cert ? "" : " -plaintext";
-  const ask = [
-    `curl -sw '\\n'${flags} ${quoteHost(url)}/v1/check -H 'content-type: application/json' -d '${body}'`,
-    `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/CheckLimit`,
-  ];
-  const hint =
-    file === undefined
-      ? `\n  To serve your own limits, write them to tidegate.yaml. They apply at once:\n${MINIMAL_FILE}`
-      : "";
-  const invitation =
-    file === undefined ? "Send a request. The sixth in a row is denied:" : "Send a request:";
-  return (
-    `\n  Tidegate ${facts.version} is listening.\n\n${table}${describePortVariables(facts)}\n` +
-    `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
-  );
+}
+
+function writeExampleCommands({ addresses, configuration }: BannerFacts) {
+  // Among the example policies, "login" is the one that denies soon.
+  const names = Object.keys(configuration.policies);
+  const policy = names.includes("login") ? "login" : (names[0] ?? "POLICY");
+  const body = `{"policy":"${policy}","key":"user:42"}`;
+
+  const flags = formatCredentialFlags(configuration, policy);
+  const plaintext = configuration.tls.cert ? "" : " -plaintext";
+  const httpUrl = quoteHost(urlOf(addresses.http, configuration));
+  const grpcAddress = quoteHost(authority(addresses.grpc));
+  return {
+    curl: `curl -sw '\\n'${flags} ${httpUrl}/v1/check -H 'content-type: application/json' -d '${body}'`,
+    grpcurl: `grpcurl${plaintext}${flags} -d '${body}' ${grpcAddress} tidegate.v1.RateLimiter/CheckLimit`,
+  };
 }
 
 function writeDashboardBanner(facts: BannerFacts): string {
   const { version, addresses, configuration, file, storeAnswers } = facts;
   const down = storeAnswers ? "" : ", not reachable yet (see the log)";
   const table = writeTable([
-    ["Open", [`${configuration.tls.cert ? "https" : "http"}://${authority(addresses.admin)}`]],
+    ["Open", [urlOf(addresses.admin, configuration)]],
     ["Redis", [describeStore(configuration) + down]],
     ["Prefix", [configuration.redis.prefix]],
     ...describeAccess(configuration, { onlyAdminPort: true }),
@@ -117,13 +140,17 @@ function formatCredentialFlags({ access, tls }: Configuration, policy: string): 
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
-  return [
-    tls.cert ? ' --cacert "$TIDEGATE_CA"' : "",
-    needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
-    hasTokens && !anonymous.may("check", policy)
-      ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"'
-      : "",
-  ].join("");
+  const needsToken = hasTokens && !anonymous.may("check", policy);
+
+  let flags = "";
+  if (tls.cert) flags += ' --cacert "$TIDEGATE_CA"';
+  if (needsCertificate) flags += ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"';
+  if (needsToken) flags += ' -H "authorization: Bearer $TIDEGATE_TOKEN"';
+  return flags;
+}
+
+function urlOf(address: Service["addresses"]["http"], { tls }: Configuration): string {
+  return `${tls.cert ? "https" : "http"}://${authority(address)}`;
 }
 
 /**

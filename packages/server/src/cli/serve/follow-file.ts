@@ -1,4 +1,7 @@
 // Loads the configuration again whenever one of its files changes.
+//
+// A file that has just changed may be half written. Such a load is applied with `mayBeCut`, and once more without it
+// when the files have settled.
 
 import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
@@ -8,6 +11,9 @@ import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withDataPaths } from "../../node/data-settings.ts";
 import { loadAside } from "./load-aside.ts";
+
+/** Why a load starts. A request, such as SIGHUP, implies that the files are complete. */
+type Trigger = "file changed" | "request";
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -21,40 +27,55 @@ export function followFile(
   let { file } = options;
   const watched = new Map(versions);
   const queue = createQueue();
-  /** The last load, while it may be half written. */
+  /** The latest load, while its files may be half written. */
   let unsettled: Reloaded | undefined;
-  /** Changes during a load cause only one more. */
-  let waiting: { isFresh: boolean } | undefined;
-  async function load(isFresh: boolean): Promise<Reloaded> {
+  /** At most one load waits in the queue. It runs for the latest trigger. */
+  let isLoadQueued = false;
+  let latestTrigger: Trigger = "request";
+
+  function scheduleLoad(trigger: Trigger): void {
+    latestTrigger = trigger;
+    if (isLoadQueued) return;
+    isLoadQueued = true;
+    queue(loadAndApply);
+  }
+
+  async function loadAndApply(): Promise<void> {
+    isLoadQueued = false;
+    unsettled = undefined;
+
+    const loaded = await load(latestTrigger).catch(toProblems);
+    if (loaded.mayBeCut) unsettled = loaded;
+    await apply(loaded);
+  }
+
+  async function load(trigger: Trigger): Promise<Reloaded> {
     const loaded = await loadAside({ ...options, file });
     watched.clear();
     for (const [path, version] of loaded.versions) watched.set(path, version);
     if ("problems" in loaded) return loaded;
+
     // The first file replaces the example policies at once.
-    const mayBeCut = isFresh && (file ?? options.translated) !== undefined;
+    const servedExamples = file === undefined && options.translated === undefined;
+    const mayBeCut = trigger === "file changed" && !servedExamples;
     // From now on, a missing file is a problem, and does not bring back the example policies.
     file = loaded.file;
     return { ...loaded, configuration: withDataPaths(loaded.configuration, options), mayBeCut };
   }
-  const failed = (error: unknown): Reloaded => ({ problems: [{ message: messageOf(error) }] });
-  function reload(isFresh: boolean): void {
-    if (waiting === undefined)
-      queue(async () => {
-        const { isFresh } = waiting!;
-        waiting = undefined;
-        unsettled = undefined;
-        const loaded = await load(isFresh).catch(failed);
-        if (loaded.mayBeCut) unsettled = loaded;
-        await apply(loaded);
-      });
-    waiting = { isFresh };
+
+  async function applySettled(): Promise<void> {
+    if (unsettled !== undefined && !isLoadQueued) await apply({ ...unsettled, mayBeCut: false });
   }
-  const settled = () =>
-    queue(async () => {
-      if (unsettled && !waiting) await apply({ ...unsettled, mayBeCut: false });
-    });
-  return {
-    reload: () => reload(false),
-    stop: watchFiles(watched, timers, () => reload(true), settled),
-  };
+
+  const stop = watchFiles(
+    watched,
+    timers,
+    () => scheduleLoad("file changed"),
+    () => queue(applySettled),
+  );
+  return { reload: () => scheduleLoad("request"), stop };
+}
+
+function toProblems(error: unknown): Reloaded {
+  return { problems: [{ message: messageOf(error) }] };
 }

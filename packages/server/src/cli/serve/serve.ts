@@ -17,6 +17,7 @@ import { boundHeap } from "./bound-heap.ts";
 import { followFile } from "./follow-file.ts";
 import { loadFirst } from "./load-aside.ts";
 
+type Rejected = Exclude<LoadedConfiguration, { configuration: Configuration }>;
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
 export interface ServeOptions {
@@ -26,15 +27,16 @@ export interface ServeOptions {
   readonly port?: number | string;
 }
 
-/** The changes of `tidegate ratelimit` and `tidegate dashboard`. */
+/** How `tidegate ratelimit` or `tidegate dashboard` differs from `tidegate serve`. */
 interface Variant {
+  /** Settings from the variables of envoyproxy/ratelimit. */
   readonly translated?: object;
   readonly warnings?: readonly string[];
   readonly frontends: FrontendList;
 }
 
 /** Variables that only envoyproxy/ratelimit has. */
-const OF_RATELIMIT =
+const RATELIMIT_VARIABLE =
   /^(RUNTIME_(ROOT|SUBDIRECTORY)$|REDIS_SOCKET_TYPE$|CONFIG_GRPC_XDS_|GRPC_SERVER_USE_TLS$)/;
 
 /**
@@ -47,60 +49,102 @@ export async function serve(
   variant?: Variant,
 ): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
-  const log = stderr.isTTY === true ? undefined : logEverything();
+  const hasPortOption = port !== undefined;
+  const reporter = stderr.isTTY ? reportToTerminal(context) : reportToLog(takeOverProcessLog());
   boundHeap(`${process.execArgv} ${environment.NODE_OPTIONS}`);
-  let follower: ReturnType<typeof followFile> | undefined;
-  const stopped = stopSignal(() => follower?.reload());
+
+  // Signals are caught from the very start. Until the service runs, there is nothing to reload.
+  let reload = () => {};
+  const stopped = stopSignal(() => reload());
+
   const options = { file, environment, directory, translated: variant?.translated };
   const [first, { startWithFrontends }] = await Promise.all([
     loadFirst(options),
     import("../../service.ts"),
   ]);
-  const warnings = [...(variant?.warnings ?? findIgnored(context)), ...first.warnings];
+  const warnings = [...(variant?.warnings ?? warnOfRatelimitVariables(context)), ...first.warnings];
   const loaded = { ...first, warnings };
-  for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
-    if (log === undefined) failWithProblems(loaded, context);
-    for (const problem of loaded.problems)
-      log?.error({ problem: formatProblem(problem) }, "the configuration is invalid");
+    reporter.invalidConfiguration(loaded);
     return EXIT.unusable;
   }
+
   const source = { ...options, file: loaded.file };
   const configuration = withDataPaths(loaded.configuration, source);
-  const unread = await findUnread(configuration, source);
-  for (const warning of unread) log?.warn({ warning }, "check the files");
-  if (log === undefined) reportWarnings([...loaded.warnings, ...unread], stderr);
+  reporter.warnings(warnings, await findUnread(configuration, source));
+
   let service: Service;
   try {
     const servesExamples = !loaded.file && !variant && !configuration.applications;
     service = await startWithFrontends(configuration, variant?.frontends, { servesExamples });
   } catch (error) {
-    const reason = describeStartError(error, port !== undefined);
-    if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
-    else log.error({ reason }, "cannot start");
+    reporter.cannotStart(describeStartError(error, hasPortOption));
     return EXIT.failed;
   }
-  follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
-  if (banner || (stdout.isTTY === true && !variant?.translated))
-    await showBanner(service, { ...loaded, configuration }, context, port !== undefined);
+
+  const follower = followFile(
+    { ...source, versions: loaded.versions },
+    systemTimers,
+    service.reload,
+  );
+  reload = follower.reload;
+  if (banner || (stdout.isTTY && !variant?.translated)) {
+    await showBanner(service, { ...loaded, configuration }, context, hasPortOption);
+  }
+
   await stopped;
   follower.stop();
-  if (stdout.isTTY === true) {
+  if (stdout.isTTY) {
     stdout.write("\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n");
   }
   await service.drain();
   return EXIT.ok;
 }
 
-function findIgnored({ environment }: Context): string[] {
-  const names = Object.keys(environment).filter((name) => OF_RATELIMIT.test(name));
+/** Reports the findings of the start, as plain text or in the JSON log. */
+interface StartReporter {
+  invalidConfiguration(loaded: Rejected): void;
+  warnings(aboutConfiguration: readonly string[], aboutFiles: readonly string[]): void;
+  cannotStart(reason: string): void;
+}
+
+function reportToTerminal(context: Context): StartReporter {
+  const { stderr } = context;
+  return {
+    invalidConfiguration: (loaded) => failWithProblems(loaded, context),
+    warnings: (aboutConfiguration, aboutFiles) =>
+      reportWarnings([...aboutConfiguration, ...aboutFiles], stderr),
+    cannotStart: (reason) => stderr.write(`tidegate: ${reason}\n`),
+  };
+}
+
+function reportToLog(log: Logger): StartReporter {
+  function warnings(aboutConfiguration: readonly string[], aboutFiles: readonly string[]): void {
+    for (const warning of aboutConfiguration) log.warn({ warning }, "check the configuration");
+    for (const warning of aboutFiles) log.warn({ warning }, "check the files");
+  }
+
+  return {
+    invalidConfiguration(loaded) {
+      warnings(loaded.warnings, []);
+      for (const problem of loaded.problems) {
+        log.error({ problem: formatProblem(problem) }, "the configuration is invalid");
+      }
+    },
+    warnings,
+    cannotStart: (reason) => log.error({ reason }, "cannot start"),
+  };
+}
+
+function warnOfRatelimitVariables({ environment }: Context): string[] {
+  const names = Object.keys(environment).filter((name) => RATELIMIT_VARIABLE.test(name));
   const remedy = "to use them, run `tidegate ratelimit`, or /bin/ratelimit in the image";
   if (names.length === 0) return [];
   return [`the variables of envoyproxy/ratelimit, such as ${names[0]}, are ignored; ${remedy}`];
 }
 
 /** Returns a log that no level silences. It also takes the warnings and the last error of the process. */
-function logEverything(): Logger {
+function takeOverProcessLog(): Logger {
   const log = createLogger("warn");
   process.removeAllListeners("warning");
   process.on("warning", ({ name, message }) => log.warn({ name }, message));
@@ -126,12 +170,19 @@ async function showBanner(
     hasPortOption,
     // Waits for a second at most. If the store does not answer, the banner says so.
     storeAnswers: await service.storeAnswers(),
-    isUnwritable: await access(`${ownFolderOf(loaded.configuration)}/.`, constants.W_OK).then(
-      () => false,
-      () => true,
-    ),
+    isUnwritable: !(await isWritableFolder(ownFolderOf(loaded.configuration))),
   });
   context.stdout.write(banner);
+}
+
+async function isWritableFolder(folder: string | undefined): Promise<boolean> {
+  try {
+    // The dot makes the check fail for a file.
+    await access(`${folder}/.`, constants.W_OK);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Describes why the service did not start, and how to fix it. */

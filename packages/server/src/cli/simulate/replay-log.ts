@@ -1,4 +1,4 @@
-// `tidegate simulate LOG --limit LIMIT`: who would be denied, without a scenario file.
+// `tidegate simulate LOG --limit LIMIT`: replays an access log, and reports who would be denied.
 
 import { basename } from "node:path";
 import type { CoordinationName, PolicyOptions } from "tidegate";
@@ -27,10 +27,15 @@ export interface LogFlags extends LogFields {
  * @throws CommandError if the log or an option is wrong.
  */
 export async function replayLog(files: readonly string[], flags: LogFlags, context: Context) {
-  if (flags.nodes === undefined && (flags.sticky || flags.coordination))
-    throw new CommandError(`${flags.sticky ? "--sticky" : "--coordination"} needs --nodes`);
+  if (flags.nodes === undefined) {
+    if (flags.sticky) throw new CommandError("--sticky needs --nodes");
+    if (flags.coordination) throw new CommandError("--coordination needs --nodes");
+  }
+
   const policy = flags.limit ? parseLimits(flags.limit) : await findPolicy(flags, context);
   const { log, warnings } = await openLog(files, flags, context);
+
+  // With --json, standard output must have nothing but the report.
   const output = flags.json ? context.stderr : context.stdout;
   const report = await withProgress(context.stderr, (onProgress) =>
     simulateLog(log, {
@@ -48,25 +53,32 @@ export async function replayLog(files: readonly string[], flags: LogFlags, conte
 function parseLimits(texts: readonly string[]): PolicyOptions {
   try {
     const policy = { limits: texts.map(parseLimit) };
+    // Compiling validates the limits before the log is read.
     compilePolicy("log", policy, { coordination: "local", region: "" });
     return policy;
   } catch (error) {
-    throw new CommandError(
-      `--limit: ${messageOf(error).replace(/^policies\.log\.(limits\[\d+\]\.)?/, "")}`,
-    );
+    // The error starts with the path of a policy that the user never wrote.
+    const reason = messageOf(error).replace(/^policies\.log\.(limits\[\d+\]\.)?/, "");
+    throw new CommandError(`--limit: ${reason}`);
   }
 }
 
-async function findPolicy({ policy, config }: LogFlags, context: Context): Promise<PolicyOptions> {
+async function findPolicy(
+  { policy = "", config }: LogFlags,
+  context: Context,
+): Promise<PolicyOptions> {
   const { loadConfiguration } = await import("../../configuration.ts");
   const loaded = await loadConfiguration({ ...context, file: config });
   if ("problems" in loaded) failWithProblems(loaded, context);
-  if (!loaded.file)
+  if (!loaded.file) {
     throw new CommandError(
       "there is no tidegate.yaml",
       "Name a file in --config, or pass --limit.",
     );
-  const { policies } = loaded.configuration;
-  if (Object.hasOwn(policies, policy!)) return policies[policy!]!;
-  throw new CommandError(unknownName("policy", policy!, loaded.file, Object.keys(policies)));
+  }
+
+  const policies = new Map(Object.entries(loaded.configuration.policies));
+  const found = policies.get(policy);
+  if (found !== undefined) return found;
+  throw new CommandError(unknownName("policy", policy, loaded.file, [...policies.keys()]));
 }

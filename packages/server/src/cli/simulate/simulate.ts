@@ -32,6 +32,8 @@ export interface SimulateFlags extends LogFlags {
   readonly html?: string;
 }
 
+const LOG_FILE_NAME = /\.(log|gz|[ct]sv|jsonl)\b/;
+/** The flags that apply only to a log. */
 const LOG_FLAGS = ["config", "nodes", "coordination", "sticky", "key", "cost", "time"] as const;
 const LOG_REMEDY =
   'To replay a log, add a limit such as --limit "token-bucket capacity=100 refill=100/m", or --policy with a name ' +
@@ -45,28 +47,41 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
     stdout.write(formatList());
     return EXIT.ok;
   }
-  const run = options.limit || options.policy ? replayLog : runFile;
+
+  const run = options.limit || options.policy ? replayLog : runScenarioFile;
   const result = await run(options.files, options, context);
   const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
+
   const text = json ? `${JSON.stringify(report)}\n` : formatReport(result.report, stdout.columns);
+  // Keys come from the log, so control characters other than our line breaks must not reach the terminal.
   stdout.write(text.replace(/[^\n]+/g, printable));
-  if (html === undefined) return exitCode(report);
-  try {
-    writeFileSync(resolve(directory, html), writePage(report));
-  } catch (error) {
-    throw new CommandError(`--html ${JSON.stringify(html)} cannot be written: ${messageOf(error)}`);
+
+  if (html !== undefined) {
+    savePage(report, html, directory);
+    if (!json) stdout.write(`  Written: ${html}\n`);
   }
-  if (!json) stdout.write(`  Written: ${html}\n`);
   return exitCode(report);
 }
 
-async function runFile(files: readonly string[], options: SimulateFlags, context: Context) {
-  const flag = LOG_FLAGS.find((flag) => options[flag] !== undefined);
-  if (flag !== undefined)
-    throw new CommandError(`--${flag} applies only to an access log`, LOG_REMEDY);
-  if (files.length > 1 || files[0] === "-")
+function savePage(report: Report, file: string, directory: string): void {
+  try {
+    writeFileSync(resolve(directory, file), writePage(report));
+  } catch (error) {
+    throw new CommandError(`--html ${JSON.stringify(file)} cannot be written: ${messageOf(error)}`);
+  }
+}
+
+async function runScenarioFile(files: readonly string[], options: SimulateFlags, context: Context) {
+  const logFlag = LOG_FLAGS.find((flag) => options[flag] !== undefined);
+  if (logFlag !== undefined) {
+    throw new CommandError(`--${logFlag} applies only to an access log`, LOG_REMEDY);
+  }
+  const [file, ...otherFiles] = files;
+  if (file === undefined || file === "-" || otherFiles.length > 0) {
     throw new CommandError("a scenario is a single file", LOG_REMEDY);
-  const { scenario, notes } = load(files[0]!, context);
+  }
+
+  const { scenario, notes } = loadScenario(file, context);
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
   const report = await withProgress(context.stderr, (onProgress) =>
     runScenario(seeded, { onProgress }),
@@ -76,8 +91,8 @@ async function runFile(files: readonly string[], options: SimulateFlags, context
 
 /** Returns the exit code for a report that was written. */
 export function exitCode({ configurations }: Report): number {
-  const isHeld = configurations.every(({ verdicts }) => verdicts.every(({ held }) => held));
-  return isHeld ? EXIT.ok : EXIT.failed;
+  const haveAllPassed = configurations.every(({ verdicts }) => verdicts.every(({ held }) => held));
+  return haveAllPassed ? EXIT.ok : EXIT.failed;
 }
 
 function formatList(): string {
@@ -91,26 +106,36 @@ function formatList(): string {
 }
 
 /** Loads a scenario. Ends the command if it is missing or invalid. */
-function load(named: string, context: Context): ReadScenario {
+function loadScenario(nameOrPath: string, context: Context): ReadScenario {
   const { directory, stderr } = context;
   const names = listScenarios();
-  const isShipped = names.includes(named);
+  const isShipped = names.includes(nameOrPath);
+
   let bytes: Uint8Array;
   try {
-    bytes = isShipped ? loadShippedScenario(named) : readFileSync(resolve(directory, named));
+    bytes = isShipped
+      ? loadShippedScenario(nameOrPath)
+      : readFileSync(resolve(directory, nameOrPath));
   } catch (error) {
     const reason = whyUnreadable(error);
-    const shipped = didYouMean(named, names) ?? `the built-in scenarios are ${names.join(", ")}`;
-    throw new CommandError(`the scenario ${show(named)} cannot be read: ${reason}; ${shipped}`);
+    const shipped =
+      didYouMean(nameOrPath, names) ?? `the built-in scenarios are ${names.join(", ")}`;
+    throw new CommandError(
+      `the scenario ${show(nameOrPath)} cannot be read: ${reason}; ${shipped}`,
+    );
   }
+
   // Paths in a scenario are relative to its file.
-  const folder = isShipped ? directory : dirname(resolve(directory, named));
-  const read = readScenario(named, bytes, (log) => readFileSync(resolve(folder, log)));
+  const folder = isShipped ? directory : dirname(resolve(directory, nameOrPath));
+  const read = readScenario(nameOrPath, bytes, (log) => readFileSync(resolve(folder, log)));
   if ("scenario" in read) {
     for (const note of read.notes) stderr.write(`${printable(note)}\n`);
     return read;
   }
-  if (/\.(log|gz|[ct]sv|jsonl)\b/.test(named) || !("wrong" in loadLog(() => bytes)))
-    throw new CommandError(`${JSON.stringify(named)} is a log, and no scenario`, LOG_REMEDY);
+
+  // The user may have passed a log, and forgotten --limit.
+  const isLog = LOG_FILE_NAME.test(nameOrPath) || !("wrong" in loadLog(() => bytes));
+  if (isLog)
+    throw new CommandError(`${JSON.stringify(nameOrPath)} is a log, and no scenario`, LOG_REMEDY);
   failWithProblems(read, context, "docs/scenarios.md explains every key.");
 }

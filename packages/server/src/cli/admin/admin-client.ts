@@ -1,0 +1,141 @@
+// Calls the admin API for one command, and applies the options that the commands share.
+
+import type { Cost } from "tidegate";
+import { printable } from "../../base/words.ts";
+import type { ChangeEntry, ChangeList, OverridePage } from "../../node/resources.ts";
+import {
+  askService,
+  rejectionError,
+  type ServiceRequest,
+  type ServiceResponse,
+} from "../ask-service.ts";
+import type { Context } from "../context.ts";
+import { withLocalTimes } from "./admin-report.ts";
+
+/** The options of all admin commands. admin-commands.ts describes them, and which command has which. */
+export interface AdminOptions {
+  readonly url: string;
+  readonly json?: boolean;
+
+  // Commands that read
+  readonly from?: string;
+  readonly to?: string;
+  readonly search?: string;
+  readonly first?: number;
+  readonly cost?: Cost;
+  readonly directory?: string;
+
+  // All commands that change something
+  readonly reason?: string;
+  readonly author?: string;
+  readonly revision?: number;
+
+  // Policies and overrides
+  readonly limit?: readonly string[];
+  readonly only?: boolean;
+  readonly shadow?: boolean;
+  readonly file?: string;
+  readonly dryRun?: boolean;
+  /** The name of a plan. For `override remove`, it is a flag instead, which is passed on as it is. */
+  readonly plan?: string;
+  readonly unlimited?: boolean;
+  readonly for?: string;
+  readonly until?: string;
+
+  // Grants and resets
+  readonly id?: string;
+  readonly periodEnd?: string;
+  readonly previous?: boolean;
+}
+
+const DEFAULT_ROWS = 100;
+const MAX_PAGE_ROWS = 1_000;
+const HTTP_CONFLICT = 409;
+
+export class AdminClient {
+  readonly options: AdminOptions;
+  readonly context: Context;
+
+  constructor(options: AdminOptions, context: Context) {
+    this.options = options;
+    this.context = context;
+  }
+
+  async get<Body>(path: string): Promise<Body> {
+    const response = await this.#send(path);
+    if (response.body === undefined) throw rejectionError(response);
+    return response.body as Body;
+  }
+
+  async getText(path: string): Promise<string> {
+    const response = await this.#send(path);
+    return response.text;
+  }
+
+  /** Reads pages until it has the rows that --first asks for, and returns them as one page. */
+  async getPages<Page extends ChangeList | OverridePage>(
+    path: string,
+    rowsKey: keyof Page,
+  ): Promise<Page> {
+    const { search = "", first = DEFAULT_ROWS } = this.options;
+    const rows: object[] = [];
+    let after: string | undefined;
+    while (true) {
+      const limit = `${Math.min(first - rows.length, MAX_PAGE_ROWS)}`;
+      const page = await this.get<Page>(`${path}?${toQuery({ search, limit, after })}`);
+      rows.push(...(page[rowsKey] as object[]));
+
+      if (page.next === undefined || rows.length >= first) return { ...page, [rowsKey]: rows };
+      after = page.next;
+    }
+  }
+
+  /** Sends a change, together with its reason, its author and the expected revision. */
+  async change<Body = ChangeEntry>(method: string, path: string, fields: object): Promise<Body> {
+    const { USER, USERNAME } = this.context.environment;
+    const { reason, author = USER || USERNAME || undefined, revision } = this.options;
+    const json = { revision, ...fields, reason, author };
+
+    const response = await this.#send(path, { method, json });
+    return response.body as Body;
+  }
+
+  /** Returns the output for a body: JSON with --json, or else the text of `write`. */
+  format<Body>(body: Body, write: (body: Body) => string): string {
+    if (this.options.json) return `${printable(JSON.stringify(body))}\n`;
+    return withLocalTimes(write(body));
+  }
+
+  /** If the service rejects a change because it would lose counts, this asks the user and sends it again. */
+  async #send(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
+    const response = await askService(this.context, this.options.url, `/admin/v1${path}`, request);
+    if (response.ok) return response;
+
+    const error = rejectionError(response);
+    if (!wouldLoseCounts(response)) throw error;
+
+    this.context.stderr.write(`${error.message}\n`);
+    // A script has no terminal to confirm in, so it only gets the warning.
+    const isConfirmed = (await this.context.confirm?.("Save anyway?")) ?? true;
+    if (!isConfirmed) throw new Error("nothing was saved");
+    return this.#send(path, { ...request, json: { ...request.json, keepCounts: false } });
+  }
+}
+
+export function policyPath(policy: string): string {
+  return `/policies/${encodeURIComponent(policy)}`;
+}
+
+/** Leaves out the parameters that are undefined. */
+export function toQuery(parameters: Record<string, string | undefined>): URLSearchParams {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(parameters)) {
+    if (value !== undefined) query.set(name, value);
+  }
+  return query;
+}
+
+function wouldLoseCounts({ status, body }: ServiceResponse): boolean {
+  const problem = body as { field?: unknown } | null | undefined;
+  return status === HTTP_CONFLICT && problem?.field === "keepCounts";
+}

@@ -1,0 +1,174 @@
+// The admin commands that change something. Each export takes the arguments of its command, and returns the output.
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { load } from "js-yaml";
+import type { PolicyOptions } from "tidegate";
+import {
+  editsBetween,
+  type OverrideDefinition,
+  summarizeEdits,
+  summarizeLimits,
+  summarizeReplaced,
+} from "tidegate-control";
+import { warnOfPolicy } from "../../node/changes/fresh-counts.ts";
+import type { ChangeEntry, PolicyEntry, PolicyList, ServiceStatus } from "../../node/resources.ts";
+import { type AdminClient, policyPath } from "./admin-client.ts";
+import { writeChange } from "./admin-report.ts";
+import { completeOverride, parseLimit, withLimits } from "./limit-option.ts";
+import { writeNodes } from "./top-report.ts";
+
+/** A policy that only the service will validate, so anything may be missing. */
+type Draft = Partial<PolicyOptions>;
+
+export async function setPolicy(client: AdminClient, policy: string): Promise<string> {
+  const { file, limit, shadow, dryRun } = client.options;
+  if (file === undefined && limit === undefined && shadow === undefined) {
+    throw new Error("pass --limit, --shadow, --no-shadow or --file");
+  }
+
+  const current = await findPolicy(client, policy);
+  const base = file === undefined ? current?.definition : readPolicyFile(client, file);
+  const definition = applyOptions(client, policy, base);
+  if (dryRun) return previewPolicy(client, policy, current?.definition, definition);
+
+  const fields = { definition, base: file ? undefined : base, keepCounts: true };
+  const change = await client.change("PUT", policyPath(policy), fields);
+  // The summary of a change compares it with the file. If an earlier change was in force, that is shown too.
+  const before = current?.origin && limit ? `Before: ${current.summary}\n` : "";
+  return client.format(change, () => writeChange(change, before));
+}
+
+function readPolicyFile({ context }: AdminClient, file: string): Draft {
+  return load(readFileSync(resolve(context.directory, file), "utf8")) as Draft;
+}
+
+/** Applies --limit, --only and --shadow. */
+function applyOptions({ options }: AdminClient, policy: string, base: Draft | undefined): Draft {
+  const { limit, only, shadow } = options;
+  const definition = { ...base };
+  if (limit !== undefined) {
+    const kept = only ? [] : (base?.limits ?? []);
+    definition.limits = withLimits(policy, kept, limit.map(parseLimit));
+  }
+  if (shadow !== undefined) definition.shadow = shadow;
+  return definition;
+}
+
+function previewPolicy(
+  client: AdminClient,
+  policy: string,
+  current: PolicyEntry["definition"] | undefined,
+  draft: Draft,
+): string {
+  const next = { limits: [], ...draft };
+  const { edits } = editsBetween(current ?? { limits: [] }, next);
+
+  const warning = current === undefined ? undefined : warnOfPolicy(policy, current, next);
+  if (warning) client.context.stderr.write(`${warning}\n`);
+  return client.format({ edits }, () => `Not saved: ${summarizeEdits({ edits })}\n`);
+}
+
+export function revertPolicy(client: AdminClient, policy: string): Promise<string> {
+  return sendChange(client, "DELETE", policyPath(policy));
+}
+
+export async function setOverride(
+  client: AdminClient,
+  policy: string,
+  key: string,
+): Promise<string> {
+  const { limit, plan, only, unlimited, for: duration, until } = client.options;
+  if (limit === undefined && plan === undefined && unlimited === undefined) {
+    throw new Error("pass --limit, --plan or --unlimited");
+  }
+
+  let limits = limit?.map(parseLimit);
+  const definition =
+    limits === undefined ? undefined : (await findPolicy(client, policy))?.definition;
+  if (definition !== undefined && !only) {
+    limits = limits?.map((given) => completeOverride(policy, definition, plan, given));
+  }
+
+  const fields = { key, limits, plan, only, unlimited, keepCounts: true, for: duration, until };
+  const change = await client.change("PUT", `${policyPath(policy)}/overrides`, fields);
+  return client.format(change, () =>
+    writeChange(change, describeReplaced(change, policy, definition)),
+  );
+}
+
+/** Returns lines about the limits of the policy, and those of an earlier override, that an override replaces. */
+function describeReplaced(
+  change: ChangeEntry,
+  policy: string,
+  definition: PolicyEntry["definition"] | undefined,
+): string {
+  const after = change.after as OverrideDefinition;
+  const before = change.before as OverrideDefinition | null;
+  const replaced =
+    definition === undefined ? undefined : summarizeReplaced(after, policy, definition);
+
+  let lines = "";
+  if (replaced) lines += `It replaces: ${replaced}\n`;
+  if (before?.limits) lines += `The override before: ${summarizeLimits(before.limits)}\n`;
+  return lines;
+}
+
+export function removeOverride(client: AdminClient, policy: string, key: string): Promise<string> {
+  const { plan } = client.options;
+  return sendChange(client, "DELETE", `${policyPath(policy)}/overrides`, { key, plan });
+}
+
+export function block(client: AdminClient, policy: string, key: string): Promise<string> {
+  const { for: duration, until } = client.options;
+  const fields = { key, blocked: true, for: duration, until };
+  return sendChange(client, "PUT", `${policyPath(policy)}/overrides`, fields);
+}
+
+export function unblock(client: AdminClient, policy: string, key: string): Promise<string> {
+  return sendChange(client, "POST", `${policyPath(policy)}/unblock`, { key });
+}
+
+export function grant(
+  client: AdminClient,
+  policy: string,
+  key: string,
+  units: number,
+): Promise<string> {
+  const { limit, id, periodEnd } = client.options;
+  return sendChange(client, "POST", `${policyPath(policy)}/grants`, {
+    key,
+    units,
+    limit,
+    id,
+    periodEnd,
+  });
+}
+
+export function reset(client: AdminClient, policy: string, key: string): Promise<string> {
+  const { limit, previous } = client.options;
+  return sendChange(client, "POST", `${policyPath(policy)}/reset`, { key, limit, previous });
+}
+
+export function undo(client: AdminClient, revision: string): Promise<string> {
+  return sendChange(client, "POST", `/changes/${encodeURIComponent(revision)}/undo`);
+}
+
+export async function copyChanges(client: AdminClient): Promise<string> {
+  const status = await client.change<ServiceStatus>("POST", "/changes/copy", {});
+  return client.format(status, writeNodes);
+}
+
+async function sendChange(
+  client: AdminClient,
+  method: string,
+  path: string,
+  fields: object = {},
+): Promise<string> {
+  return client.format(await client.change(method, path, fields), writeChange);
+}
+
+async function findPolicy(client: AdminClient, policy: string): Promise<PolicyEntry | undefined> {
+  const { policies } = await client.get<PolicyList>("/policies");
+  return policies.find(({ name }) => name === policy);
+}

@@ -1,0 +1,189 @@
+// The admin commands that only read. Each export takes the arguments of its command, and returns the output.
+
+import { writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { unknownName } from "tidegate/internal/options";
+import { messageOf } from "tidegate/internal/platform";
+import { sleep, systemTimers } from "tidegate-control/base";
+import type { History } from "../../node/history-resources.ts";
+import type {
+  ChangeList,
+  Explanation,
+  OverridePage,
+  PolicyList,
+  ServiceStatus,
+} from "../../node/resources.ts";
+import { type AdminClient, policyPath, toQuery } from "./admin-client.ts";
+import {
+  writeChanges,
+  writeExplanation,
+  writeExplanations,
+  writeOverrides,
+  writePolicies,
+} from "./admin-report.ts";
+import { lastMinute, type TopTraffic, writeNodes, writeTop } from "./top-report.ts";
+
+const DENIAL_ID = /^(urn:tidegate:denial:)?tgd_/;
+/** The line of an exported policy that names its CSV file. */
+const OVERRIDES_FILE = /^ {4}overridesFile: (?<policy>[\w.-]+)\.overrides\.csv$/gm;
+
+const DEFAULT_TOP_KEYS = 5;
+const RECENT_MS = 60_000;
+const REFRESH_MS = 2_000;
+const CLEAR_SCREEN = "\x1b[H\x1b[2J";
+
+/** Takes a policy and a key, a key alone, or the id of a denial. */
+export async function explain(client: AdminClient, first: string, key?: string): Promise<string> {
+  if (key !== undefined) {
+    // Without a range, the service does not look for denials.
+    const explanation = await getExplanation(client, { policy: first, key, to: "now" });
+    return client.format(explanation, writeExplanation);
+  }
+  if (DENIAL_ID.test(first)) {
+    return client.format(await getExplanation(client, { id: first }), writeExplanation);
+  }
+  return client.format(await explainInAllPolicies(client, first), writeExplanations);
+}
+
+/** Explains the denied keys that contain this key, and then the key itself in each policy. */
+async function explainInAllPolicies(client: AdminClient, key: string): Promise<Explanation[]> {
+  const { cost, plan } = client.options;
+  if (plan !== undefined || typeof cost === "object") {
+    throw new Error("a plan or a unit belongs to one policy; pass that policy before the key");
+  }
+
+  const { matches = [], from } = await client.get<History>(
+    `/history?${queryWithRange(client, { search: key })}`,
+  );
+  const { policies } = await getPolicies(client);
+  const names = policies.map(({ name }) => name);
+
+  const explanations: Explanation[] = [];
+  for (const match of matches) {
+    if (match.denied === 0 || match.key === key || !names.includes(match.policy)) continue;
+    explanations.push(
+      await getExplanation(client, { policy: match.policy, key: match.key, from, to: "now" }),
+    );
+  }
+  for (const policy of names) {
+    explanations.push(await getExplanation(client, { policy, key, to: "now" }));
+  }
+  return explanations;
+}
+
+function getExplanation(
+  client: AdminClient,
+  subject: Record<string, string>,
+): Promise<Explanation> {
+  const { cost, plan } = client.options;
+  const query = queryWithRange(client, { ...subject, cost: JSON.stringify(cost), plan });
+  return client.get(`/explain?${query}`);
+}
+
+/** In a terminal and without a range, it repeats until Ctrl-C. */
+export async function top(client: AdminClient, policy?: string): Promise<string> {
+  const { json, first = DEFAULT_TOP_KEYS } = client.options;
+  const { stdout } = client.context;
+  const render = async () =>
+    client.format(await getTraffic(client, policy), (traffic) => writeTop(traffic, first));
+
+  let text = await render();
+  const isLive = !hasRange(client) && stdout.isTTY && !json;
+  if (!isLive) return text;
+
+  while (true) {
+    stdout.write(CLEAR_SCREEN + text);
+    await sleep(REFRESH_MS, systemTimers);
+    text = await render().catch((error) => `${messageOf(error)}\n`);
+  }
+}
+
+async function getTraffic(client: AdminClient, policy: string | undefined): Promise<TopTraffic> {
+  const query = queryWithRange(client, { policy });
+  if (!hasRange(client)) query.set("from", systemTimers.timestamp(RECENT_MS));
+  const history = await client.get<History>(`/history?${query}`);
+  if (!history.isOn && hasRange(client)) {
+    throw new Error("history is turned off, so --from and --to cannot be used");
+  }
+
+  // A removed policy still has its history, so a name is rejected as unknown only if there is none.
+  if (policy !== undefined && history.policies.length === 0) await getPolicies(client, policy);
+
+  if (!history.isOn) return lastMinute(await client.get("/status"), policy);
+  const end = client.options.to === undefined ? "now" : history.to;
+  return { ...history, title: `From ${history.from} to ${end}` };
+}
+
+export async function listNodes(client: AdminClient): Promise<string> {
+  const { traffic: _, ...status } = await client.get<ServiceStatus>("/status");
+  return client.format(status, writeNodes);
+}
+
+export async function listPolicies(client: AdminClient): Promise<string> {
+  return client.format(await client.get<PolicyList>("/policies"), writePolicies);
+}
+
+export async function listOverrides(client: AdminClient, policy?: string): Promise<string> {
+  const { revision, policies } = await getPolicies(client, policy);
+  const pages = [];
+  for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0)) {
+    const page = await client.getPages<OverridePage>(`${policyPath(name)}/overrides`, "overrides");
+    pages.push({ name, ...page });
+  }
+  return client.format({ revision, policies: pages }, writeOverrides);
+}
+
+export async function listChanges(client: AdminClient): Promise<string> {
+  return client.format(await client.getPages<ChangeList>("/changes", "changes"), writeChanges);
+}
+
+/** Returns the YAML, and writes the CSV files that it names. */
+export async function exportPolicies(client: AdminClient): Promise<string> {
+  const getYaml = () => client.getText("/policies?format=yaml");
+  const yaml = await getYaml();
+
+  const csvFiles = new Map<string, string>();
+  for (const match of yaml.matchAll(OVERRIDES_FILE)) {
+    const policy = match.groups!.policy!;
+    csvFiles.set(
+      `${policy}.overrides.csv`,
+      await client.getText(`${policyPath(policy)}/overrides?format=csv`),
+    );
+  }
+  // After a change between these requests, a key could be in both files, or in neither.
+  if (csvFiles.size > 0 && yaml !== (await getYaml())) {
+    throw new Error("the policies changed during the export; run it again");
+  }
+
+  const { directory, stderr } = client.context;
+  for (const [name, rows] of csvFiles) {
+    const path = resolve(directory, client.options.directory ?? ".", name);
+    writeFileSync(path, rows);
+    stderr.write(`Wrote ${path}; put it into the working directory of the service.\n`);
+  }
+  return yaml;
+}
+
+/** Returns all policies, or only the named one. Throws if it is unknown. */
+async function getPolicies(client: AdminClient, policy?: string): Promise<PolicyList> {
+  const { revision, policies } = await client.get<PolicyList>("/policies");
+  if (policy === undefined) return { revision, policies };
+
+  const found = policies.find(({ name }) => name === policy);
+  if (found !== undefined) return { revision, policies: [found] };
+  const names = policies.map(({ name }) => name);
+  throw new Error(unknownName("policy", policy, "this service", names));
+}
+
+function hasRange({ options }: AdminClient): boolean {
+  return options.from !== undefined || options.to !== undefined;
+}
+
+/** --from and --to override the range in `parameters`. */
+function queryWithRange(
+  client: AdminClient,
+  parameters: Record<string, string | undefined>,
+): URLSearchParams {
+  const { from = parameters.from, to = parameters.to } = client.options;
+  return toQuery({ ...parameters, from, to });
+}
