@@ -1,6 +1,7 @@
 // POST /json: Envoy's request and response in the JSON form of protobuf. As in envoyproxy/ratelimit, the status is 200,
 // 429, or 400 for every error.
 
+import type { IncomingMessage } from "node:http";
 import { describeProblem } from "tidegate/internal/options";
 import {
   convert,
@@ -19,71 +20,89 @@ import type { RateLimitService } from "../../frontends/envoy/rate-limit-service.
 import { fromStruct } from "../../frontends/envoy/struct.ts";
 import { MAX_UINT32, UNITS } from "../../frontends/envoy/units.ts";
 import type { FrontendContext } from "../../frontends/frontend.ts";
+import type { HttpAnswer } from "../../net/http/answer.ts";
 import { receiveJsonOfAnyType } from "../../net/http/receive-json.ts";
 import type { AnsweringRoute } from "../../net/http/router.ts";
 import { AS_OBJECT, REQUEST, RESPONSE } from "./messages.ts";
 
-const count = whole(0, MAX_UINT32);
+/** No valid request is nested deeper. */
+const MAX_DEPTH = 4;
+const NUMBER_FIELDS = ["hitsAddend", "requestsPerUnit"];
+
+const uint32 = whole(0, MAX_UINT32);
 const unit = word(UNITS.map(({ name }) => name.toUpperCase()));
 const entry = section({ key: text(), value: optional(text()) }, '{ "key": "user" }');
 const descriptor = section(
   {
     entries: list(entry, "a list of entries"),
-    limit: optional(section({ requestsPerUnit: optional(count), unit }, '{ "unit": "DAY" }')),
-    hitsAddend: optional(convert(count, (value) => ({ value }))),
+    limit: optional(section({ requestsPerUnit: optional(uint32), unit }, '{ "unit": "DAY" }')),
+    hitsAddend: optional(convert(uint32, (value) => ({ value }))),
     isNegativeHits: optional(flag),
   },
   '{ "entries": [] }',
 );
-const schema = section(
+const requestSchema = section(
   {
     domain: text("a domain", /./),
     descriptors: refine(list(descriptor, "a list of descriptors"), (all, report) => {
       if (all.length === 0) report({ path: [], wrong: "must not be empty" });
     }),
-    hitsAddend: optional(count),
+    hitsAddend: optional(uint32),
   },
   '{ "domain": "edge", "descriptors": [] }',
 );
-
-/** The JSON of protobuf allows the names of the proto file, numbers in quotes, and null for a field that is not set. */
-function normalize(json: unknown, depth = 0): unknown {
-  if (typeof json !== "object" || json === null || depth > 4) return json;
-  if (Array.isArray(json)) return json.map((element) => normalize(element, depth + 1));
-  const entries = Object.entries(json).flatMap(([key, value]) => {
-    const name = key.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
-    const isNumber = /^(hitsAddend|requestsPerUnit)$/.test(name) && typeof value === "string";
-    return value === null ? [] : [[name, isNumber ? Number(value) : normalize(value, depth + 1)]];
-  });
-  return Object.fromEntries(entries);
-}
 
 export function createJsonRoute(
   service: RateLimitService,
   context: FrontendContext,
 ): AnsweringRoute {
-  const answer: AnsweringRoute["answer"] = async (request) => {
+  async function answer(request: IncomingMessage): Promise<HttpAnswer> {
     const { socket, headers } = request;
     try {
-      // The examples of envoyproxy/ratelimit call curl without a type.
-      const json = await receiveJsonOfAnyType(request);
-      const { value, problems } = parse(schema, normalize(json));
-      if (problems[0]) throw new ProblemError("invalid-request", describeProblem(problems[0]));
-      const message = Buffer.from(REQUEST.encode(REQUEST.fromObject(value!)).finish());
+      // The examples of envoyproxy/ratelimit call curl without a content type.
+      const message = encodeRequest(await receiveJsonOfAnyType(request));
       const call = { socket, head: { authorization: headers.authorization }, metadata: [] };
-      const decoded = RESPONSE.decode(await service.respond(message, call));
-      const { dynamicMetadata, ...response } = RESPONSE.toObject(decoded, AS_OBJECT);
-      for (const status of response.statuses ?? []) {
-        status.durationUntilReset &&= `${status.durationUntilReset.seconds ?? 0}s`;
-        if (status.currentLimit)
-          status.currentLimit.unitMultiplier &&= status.currentLimit.unitMultiplier.value;
-      }
-      response.dynamicMetadata = dynamicMetadata && fromStruct(dynamicMetadata);
+      const response = decodeResponse(await service.respond(message, call));
       return { status: response.overallCode === "OK" ? 200 : 429, body: JSON.stringify(response) };
     } catch (error) {
       const body = `${toProblemError(error, context.unexpected).message}\n`;
       return { status: 400, body, headers: { "Content-Type": "text/plain; charset=utf-8" } };
     }
-  };
+  }
   return { method: "POST", answer };
+}
+
+/** Validates a request, and encodes it as the gRPC service would receive it. */
+function encodeRequest(json: unknown): Buffer {
+  const { value, problems } = parse(requestSchema, normalize(json));
+  const [problem] = problems;
+  if (problem !== undefined) throw new ProblemError("invalid-request", describeProblem(problem));
+  return Buffer.from(REQUEST.encode(REQUEST.fromObject(value!)).finish());
+}
+
+/** The JSON of protobuf also allows names in snake case, numbers in quotes, and null for a field that is not set. */
+function normalize(json: unknown, depth = 0): unknown {
+  if (typeof json !== "object" || json === null || depth > MAX_DEPTH) return json;
+  if (Array.isArray(json)) return json.map((element) => normalize(element, depth + 1));
+
+  const setFields = Object.entries(json).filter(([, value]) => value !== null);
+  const entries = setFields.map(([key, value]) => {
+    const name = key.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+    const isQuotedNumber = NUMBER_FIELDS.includes(name) && typeof value === "string";
+    return [name, isQuotedNumber ? Number(value) : normalize(value, depth + 1)];
+  });
+  return Object.fromEntries(entries);
+}
+
+/** protobufjs decodes Duration, UInt32Value and Struct as plain messages, but each has a special form in JSON. */
+function decodeResponse(bytes: Buffer): Record<string, unknown> {
+  const { dynamicMetadata, ...response } = RESPONSE.toObject(RESPONSE.decode(bytes), AS_OBJECT);
+  for (const status of response.statuses ?? []) {
+    const { durationUntilReset, currentLimit } = status;
+    if (durationUntilReset) status.durationUntilReset = `${durationUntilReset.seconds ?? 0}s`;
+    if (currentLimit?.unitMultiplier)
+      currentLimit.unitMultiplier = currentLimit.unitMultiplier.value;
+  }
+  if (dynamicMetadata) response.dynamicMetadata = fromStruct(dynamicMetadata);
+  return response;
 }

@@ -1,6 +1,10 @@
-// The counters ratelimit_service_rate_limit_*. envoyproxy/ratelimit joins the domain and the entries with dots, and its
-// labels are the first three parts of that name, also if a dot stood within an entry.
+// The counters ratelimit_service_rate_limit_* of envoyproxy/ratelimit, with the same labels.
+//
+// That service names a series by joining the domain and the entries with dots, such as "edge.path_/login.user". The
+// labels are the first three segments of that name, even if a dot was inside an entry. A detailed name contains values
+// that callers sent, and not only those that the rules fix.
 
+import type { DescriptorCall } from "../../frontends/envoy/ask-limiter.ts";
 import { toBytes } from "../../frontends/envoy/descriptor-key.ts";
 import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
 import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
@@ -16,18 +20,21 @@ const COUNTERS = {
   shadow_mode: "Hits over the limit that shadow mode allowed.",
 };
 
-type RuleCounts = Record<keyof typeof COUNTERS, number> & { labels: Record<string, string> };
+type CounterName = keyof typeof COUNTERS;
+type Series = Record<CounterName, number> & { labels: Record<string, string> };
 
-/** Most names with callers' values. Further values are counted under the name of their rule. */
+/** The maximum of detailed names. Further values are counted under the name of their rule. */
 export const MAX_DETAILED = 2_000;
-/** Most names of all kinds. Further ones are counted as "other". */
+/** The maximum of all names. Further ones are counted as "other". */
 const MAX_NAMES = 10_000;
 const MAX_NAME_LENGTH = 1_024;
+/** In these, envoyproxy/ratelimit replaces the punctuation by underscores. */
+const IPV4_OR_SEPARATOR = /\d{1,3}(\.\d{1,3}){3}|[:|]/g;
 
 export class RuleMetrics {
-  readonly #series = new Map<string, RuleCounts>();
+  readonly #series = new Map<string, Series>();
   readonly #nearRatio: number;
-  #detailed = 0;
+  #detailedNames = 0;
 
   /** @param nearLimit such as 0.8 or "80%". */
   constructor(nearLimit: number | string = 0.8) {
@@ -35,72 +42,98 @@ export class RuleMetrics {
       typeof nearLimit === "string" ? Number.parseFloat(nearLimit) / 100 : nearLimit;
   }
 
+  /** @param hasFailed whether the store failed. Then the hits count only towards the total. */
   count({ request, domain, calls }: AnsweredRequest, hasFailed: boolean): void {
     for (const [index, call] of calls.entries()) {
       if (call === undefined || call.kind === "refund") continue;
+
+      // findRule fills `rules`. A limit that Envoy has sent has none.
       const { entries } = request.descriptors[index]!;
       const rules: DescriptorRule[] = [];
       if (!call.request.limits) findRule(domain.tree, entries, rules);
-      const series = this.#find(request.domain, entries, rules);
-      const { decision, isDenied, alternative } = call;
-      const isOver = isDenied || decision?.shadow || alternative === "exhausted";
-      // Otherwise the denials of a budget, which have a cost of 0, would not show.
-      const hits = call.hits || (isOver ? 1 : 0);
+      const series = this.#seriesFor(request.domain, entries, rules);
+
+      // The denials of a budget have a cost of 0. They count as one hit, or they would not show.
+      const hits = call.hits === 0 && isOverLimit(call) ? 1 : call.hits;
       series.total_hits += hits;
-      if (hasFailed) continue;
-      if (decision?.shadow) series.shadow_mode += hits;
-      if (isOver) series.over_limit += hits;
-      else {
-        series.within_limit += hits;
-        const { limit = 0, remaining = 0 } = decision ?? {};
-        const above = limit - remaining - Math.floor(limit * this.#nearRatio);
-        if (above > 0) series.near_limit += Math.min(hits, above);
-      }
+      if (!hasFailed) this.#countOutcome(series, call, hits);
     }
   }
 
+  #countOutcome(series: Series, call: DescriptorCall, hits: number): void {
+    if (call.decision?.shadow) series.shadow_mode += hits;
+    if (isOverLimit(call)) {
+      series.over_limit += hits;
+      return;
+    }
+
+    series.within_limit += hits;
+    const { limit = 0, remaining = 0 } = call.decision ?? {};
+    const aboveNearLimit = limit - remaining - Math.floor(limit * this.#nearRatio);
+    if (aboveNearLimit > 0) series.near_limit += Math.min(hits, aboveNearLimit);
+  }
+
   *read(): Generator<Metric> {
-    for (const [name, help] of Object.entries(COUNTERS) as [keyof typeof COUNTERS, string][]) {
+    for (const [name, help] of Object.entries(COUNTERS) as [CounterName, string][]) {
       const used = [...this.#series.values()].filter((series) => series[name] > 0);
       const samples = used.map((series) => ({ labels: series.labels, value: series[name] }));
       yield { name: `ratelimit_service_rate_limit_${name}`, help, type: "counter", samples };
     }
   }
 
-  /** @param rules the rule of each entry; none if Envoy has sent the limit. */
-  #find(domain: string, entries: DescriptorEntry[], rules: DescriptorRule[]): RuleCounts {
-    const isDetailed = rules.length === 0 || rules.at(-1)!.original?.isDetailed;
-    const nameOf = (withValues: boolean) => {
-      const parts = entries.slice(0, 2).map(({ key, value }, index) => {
-        const { value: fixed = "", shared, original } = rules[index] ?? {};
-        const isShown = withValues && !shared && (isDetailed || original?.showsValue);
-        const shown = isShown ? value : toBytes(fixed);
-        return shown === "" ? key : `${key}_${shown}`;
-      });
-      const whole = [domain, ...parts].join(".").slice(0, MAX_NAME_LENGTH);
-      return Buffer.from(whole, "latin1")
-        .toString()
-        .replace(/\d{1,3}(\.\d{1,3}){3}|[:|]/g, (text) => text.replace(/\D/g, "_"))
-        .split(".", 3)
-        .join(".")
-        .replace(/\.+$/, "");
-    };
-    const name = nameOf(true);
-    const known = this.#series.get(name);
-    if (known !== undefined) return known;
-    const plain = nameOf(false);
-    if (name === plain || this.#detailed === MAX_DETAILED) return this.#add(plain);
-    this.#detailed += 1;
-    return this.#add(name);
+  /** Returns the series of a descriptor, and creates it if necessary. `rules` has the rule of each entry. */
+  #seriesFor(domain: string, entries: DescriptorEntry[], rules: DescriptorRule[]): Series {
+    const detailedName = buildName(domain, entries, rules, "detailed");
+    const existing = this.#series.get(detailedName);
+    if (existing !== undefined) return existing;
+
+    const plainName = buildName(domain, entries, rules, "plain");
+    if (detailedName === plainName || this.#detailedNames === MAX_DETAILED)
+      return this.#ensureSeries(plainName);
+
+    this.#detailedNames += 1;
+    return this.#ensureSeries(detailedName);
   }
 
-  #add(wanted: string): RuleCounts {
-    const name = this.#series.has(wanted) || this.#series.size < MAX_NAMES ? wanted : "other.other";
-    if (this.#series.has(name)) return this.#series.get(name)!;
-    const [domain, key1, key2] = name.split(".");
-    const labels = { domain: domain!, key1: key1 ?? "", ...(key2 && { key2 }) };
-    const counts = { total_hits: 0, within_limit: 0, near_limit: 0, over_limit: 0, shadow_mode: 0 };
-    this.#series.set(name, { labels, ...counts });
-    return this.#series.get(name)!;
+  #ensureSeries(wantedName: string): Series {
+    const hasRoom = this.#series.has(wantedName) || this.#series.size < MAX_NAMES;
+    const name = hasRoom ? wantedName : "other.other";
+
+    const series = this.#series.get(name) ?? createSeries(name);
+    this.#series.set(name, series);
+    return series;
   }
+}
+
+function isOverLimit({ isDenied, decision, alternative }: DescriptorCall): boolean {
+  return isDenied || Boolean(decision?.shadow) || alternative === "exhausted";
+}
+
+function buildName(
+  domain: string,
+  entries: DescriptorEntry[],
+  rules: DescriptorRule[],
+  kind: "detailed" | "plain",
+): string {
+  const wantsAllValues = rules.length === 0 || rules.at(-1)?.original?.isDetailed;
+  const segments = entries.slice(0, 2).map(({ key, value: sentValue }, index) => {
+    const { value: ruleValue = "", shared, original } = rules[index] ?? {};
+    const showsSentValue =
+      kind === "detailed" && !shared && (wantsAllValues || original?.showsValue);
+    const value = showsSentValue ? sentValue : toBytes(ruleValue);
+    return value === "" ? key : `${key}_${value}`;
+  });
+
+  // So far the name has a character for each byte. Those bytes are UTF-8.
+  const bytes = [domain, ...segments].join(".").slice(0, MAX_NAME_LENGTH);
+  const name = Buffer.from(bytes, "latin1").toString();
+  const escaped = name.replace(IPV4_OR_SEPARATOR, (text) => text.replace(/\D/g, "_"));
+  return escaped.split(".", 3).join(".").replace(/\.+$/, "");
+}
+
+function createSeries(name: string): Series {
+  const [domain = "", key1 = "", key2] = name.split(".");
+  const labels: Record<string, string> = { domain, key1 };
+  if (key2) labels.key2 = key2;
+  return { labels, total_hits: 0, within_limit: 0, near_limit: 0, over_limit: 0, shadow_mode: 0 };
 }
