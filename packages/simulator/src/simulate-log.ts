@@ -6,7 +6,7 @@ import { messageOf } from "tidegate/internal/platform";
 import { describeLog } from "./logs/log-warnings.ts";
 import type { Log } from "./logs/read-log.ts";
 import { countDenials, replayExactly } from "./measure/replay-exactly.ts";
-import { formatCount } from "./reports/counts.ts";
+import { formatCount } from "./reports/format-counts.ts";
 import type { Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
 import { MAX_KEYS, MAX_REQUESTS, type ReplayedRequest } from "./scenario/replay.ts";
@@ -50,12 +50,12 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
   const exact = buildScenario(1, { exact: optionsFor("local", policy) }, [
     { atMs: log.durationMs, key: "last" },
   ]);
-  const report = await runScenario(exact, question, async (subject) => {
-    const { report: result, deniedKeys } = await replayExactly(subject, log.requests);
+  const report = await runScenario(exact, question, async (setup) => {
+    const { report: result, deniedKeys } = await replayExactly(setup, log.requests);
     if (!log.hasWholeSeconds || result.denied.requests === 0) return result;
     const progress = (share: number) => question.onProgress?.("spread evenly", share);
     const requests = await countDenials(
-      { ...subject, progress },
+      { ...setup, progress },
       log.requestsOf(deniedKeys, "evenly"),
     );
     if (Math.abs(requests / result.denied.requests - 1) > NOTABLE_SHARE)
@@ -67,8 +67,8 @@ export async function simulateLog(log: Log, question: LogQuestion): Promise<Repo
   });
   const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
   const compare = () =>
-    runScenario(buildScenario(nodes!, compared, log.requests), question, (subject) =>
-      runNodes(subject, { hasChecks: false }),
+    runScenario(buildScenario(nodes!, compared, log.requests), question, (setup) =>
+      runNodes(setup, { hasChecks: false }),
     );
   const others = Object.keys(compared).length > 0 ? (await compare()).configurations : [];
   if (others.length > 0)

@@ -7,7 +7,7 @@ import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { parseInstant } from "./logs/parse-instant.ts";
 import { Meter } from "./measure/meter.ts";
-import type { Subject } from "./measure/subject.ts";
+import type { RunSetup } from "./measure/run-setup.ts";
 import type { ConfigurationReport, Report } from "./reports/report.ts";
 import type { CheckedConfiguration } from "./scenario/configurations.ts";
 import { listFailovers } from "./scenario/faults.ts";
@@ -52,14 +52,14 @@ export interface SimulateOptions {
  * @experimental
  */
 export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
-  return runScenario(requireScenario(scenario), options, (subject) =>
-    runNodes(subject, { hasChecks: true }),
+  return runScenario(requireScenario(scenario), options, (setup) =>
+    runNodes(setup, { hasChecks: true }),
   );
 }
 
-export function runNodes(subject: Subject, { hasChecks }: { readonly hasChecks: boolean }) {
+export function runNodes(setup: RunSetup, { hasChecks }: { readonly hasChecks: boolean }) {
   return (
-    subject.configuration.envoys ? new EnvoyRun(subject) : new Run(subject, hasChecks)
+    setup.configuration.envoys ? new EnvoyRun(setup) : new Run(setup, hasChecks)
   ).report();
 }
 
@@ -76,15 +76,15 @@ export function requireScenario(scenario: Scenario): CheckedScenario {
 export async function runScenario(
   checked: CheckedScenario,
   { onProgress }: SimulateOptions,
-  run: (subject: Subject) => Promise<ConfigurationReport>,
+  run: (setup: RunSetup) => Promise<ConfigurationReport>,
 ): Promise<Report> {
   const { start, isReplay } = checked;
   const startUs = start ? Math.round(1_000 * parseInstant(start)!) : START_US;
   const configurations: ConfigurationReport[] = [];
   for (const configuration of checked.configurations) {
     const progress = (share: number) => onProgress?.(configuration.name, share);
-    const subject = { scenario: checked, configuration, startUs, progress };
-    configurations.push(await run(subject));
+    const setup = { scenario: checked, configuration, startUs, progress };
+    configurations.push(await run(setup));
   }
   return {
     scenario: checked.name,
@@ -132,16 +132,16 @@ class Run {
   readonly #idle: IdleTime;
   readonly #startUs: number;
 
-  constructor(subject: Subject, hasChecks: boolean) {
-    this.#startUs = subject.startUs;
-    const { scenario, configuration } = subject;
+  constructor(setup: RunSetup, hasChecks: boolean) {
+    this.#startUs = setup.startUs;
+    const { scenario, configuration } = setup;
     const { seed, network, regions } = scenario;
     this.#time = new VirtualTime(this.#startUs - joiningUs(configuration));
     this.#scenario = scenario;
     this.#configuration = configuration;
-    this.#meter = new Meter(subject, this.#time);
+    this.#meter = new Meter(setup, this.#time);
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
-    this.#checkers = hasChecks ? new Checkers(subject, this.#time, this.#meter) : undefined;
+    this.#checkers = hasChecks ? new Checkers(setup, this.#time, this.#meter) : undefined;
     this.#backend = scenario.backend && new SimulatedBackend(scenario.backend, this.#time, seed);
     const skew = createSeededRandom(seed, 4);
     this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
@@ -153,7 +153,7 @@ class Run {
       sum(stores.map(({ calls }) => calls)),
       ...MESSAGE_COUNTS.map((name) => this.#network.messages[name]),
     ];
-    this.#idle = new IdleTime(subject, { ...victims, readTotals });
+    this.#idle = new IdleTime(setup, { ...victims, readTotals });
   }
 
   #createNode(index: number, skew: Random): SimulatedNode {

@@ -12,8 +12,8 @@ import {
 import { test, vi } from "vitest";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { type Bound, judge } from "../src/checks/judge.ts";
-import { findExcess } from "../src/checks/limit-account.ts";
-import type { Subject } from "../src/measure/subject.ts";
+import { findExcess } from "../src/checks/usage-counters.ts";
+import type { RunSetup } from "../src/measure/run-setup.ts";
 import { sum } from "../src/world/sums.ts";
 
 type Setting = Omit<Scenario, "name" | "configurations" | "nodes"> & { readonly count?: number };
@@ -119,7 +119,7 @@ test("the bound counts permits while they are held", () => {
       excessOf: findExcess,
       scope: "",
     };
-    return judge({ startUs: 0 } as Subject, bound).held;
+    return judge({ startUs: 0 } as RunSetup, bound).held;
   };
   assert.deepEqual([holds(2), holds(3)], [true, false]);
 });

@@ -9,7 +9,7 @@ import { findCreditExcess } from "../../../packages/simulator/src/checks/credit-
 import {
   type AllowedRequest,
   createUsageCounter,
-} from "../../../packages/simulator/src/checks/limit-account.ts";
+} from "../../../packages/simulator/src/checks/usage-counters.ts";
 import { type Burst, drawCreditHistory, findLimits } from "./draw-credit-history.ts";
 import type { Policies, Request } from "./draw-history.ts";
 import type { Answer } from "./model.ts";

@@ -4,7 +4,7 @@
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
 import { roundUs } from "../../../packages/simulator/src/checks/gossip-spans.ts";
-import type { Subject } from "../../../packages/simulator/src/measure/subject.ts";
+import type { RunSetup } from "../../../packages/simulator/src/measure/run-setup.ts";
 import type { CheckedFault } from "../../../packages/simulator/src/scenario/faults.ts";
 import {
   type CheckedNetwork,
@@ -45,7 +45,7 @@ export function unusualExcesses(
 }
 
 /** Returns the units by which all nodes together may exceed a limit at any time. */
-function gossipAllowance(subject: Subject, limit: Numbers): number {
+function gossipAllowance(subject: RunSetup, limit: Numbers): number {
   const { scenario, configuration } = subject;
   const detectedUs = Math.max(SILENT_ROUNDS * roundUs(subject), MIN_SILENCE_US);
   const spreadUs = spreadTimeUs(subject);
@@ -74,14 +74,14 @@ function gossipAllowance(subject: Subject, limit: Numbers): number {
  * Returns the number of additional windows that can overlap with one, because each node's windows follow its own clock.
  * If clocks differ a little, this is the next window; if they differ a lot, one window of each other node.
  */
-function shiftedWindows({ scenario }: Subject, { windowUs }: Numbers): number {
+function shiftedWindows({ scenario }: RunSetup, { windowUs }: Numbers): number {
   const apartUs = 2_000 * scenario.clockSkewMs;
   if (apartUs === 0) return 0;
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
 }
 
 /** Returns the longest time until a count has reached all connected nodes. */
-function spreadTimeUs({ scenario, configuration }: Subject): number {
+function spreadTimeUs({ scenario, configuration }: RunSetup): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;
   const networks = scenario.faults.map(({ network }) => completeNetwork(scenario.network, network));
@@ -101,7 +101,7 @@ function slowestMs(network: CheckedNetwork, hasRegions: boolean): number {
 }
 
 /** Returns the number of nodes, or groups of nodes, that decide alone because of a fault. */
-function soloNodes(fault: CheckedFault, { scenario }: Subject): number {
+function soloNodes(fault: CheckedFault, { scenario }: RunSetup): number {
   switch (fault.fault) {
     case "partition":
       return (fault.sides?.length ?? 1) - 1;
@@ -136,7 +136,7 @@ function isBucket({ algorithm }: Numbers): boolean {
   return algorithm === "token-bucket";
 }
 
-function costOf({ cost, replay }: Subject["scenario"]["traffic"][number]): number {
+function costOf({ cost, replay }: RunSetup["scenario"]["traffic"][number]): number {
   const costs = replay?.costs ?? (typeof cost === "number" ? [cost] : Object.values(cost));
   return Array.from(costs).reduce((max, one) => Math.max(max, one), 1);
 }

@@ -2,8 +2,8 @@
 // their verdicts.
 
 import type { Meter } from "../measure/meter.ts";
-import type { Subject } from "../measure/subject.ts";
-import { formatCount } from "../reports/counts.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
+import { formatCount } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { planOperator } from "../world/operator.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
@@ -22,7 +22,7 @@ const FORGOTTEN_IN_ROUND = 50;
 const MAX_ROUNDS = 2_500;
 
 export class Checkers {
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #time: VirtualTime;
   readonly #bound: BoundCheck;
   readonly #denials: DenialsCheck;
@@ -32,21 +32,21 @@ export class Checkers {
   #operatedKeys: readonly string[] = [];
   #denialsWithoutWait = 0;
 
-  constructor(subject: Subject, time: VirtualTime, meter: Pick<Meter, "units" | "isWithin">) {
-    this.#subject = subject;
+  constructor(setup: RunSetup, time: VirtualTime, meter: Pick<Meter, "units" | "isWithin">) {
+    this.#setup = setup;
     this.#time = time;
-    this.#convergence = new ConvergenceCheck(subject, time, () => meter.units());
-    this.#bound = new BoundCheck(subject);
-    this.#denials = new DenialsCheck(subject, (key) => meter.isWithin(key));
-    this.#fairness = new FairnessCheck(subject);
+    this.#convergence = new ConvergenceCheck(setup, time, () => meter.units());
+    this.#bound = new BoundCheck(setup);
+    this.#denials = new DenialsCheck(setup, (key) => meter.isWithin(key));
+    this.#fairness = new FairnessCheck(setup);
   }
 
   /** Call it after the faults are planned. */
   watch(nodes: readonly SimulatedNode[]): void {
-    if (!this.#subject.scenario.churnUs) return;
-    this.#crashes = watchCrashes(this.#subject, this.#time, nodes);
-    if (hasLastingCounts(this.#subject))
-      this.#operatedKeys = planOperator(this.#subject, this.#time, nodes);
+    if (!this.#setup.scenario.churnUs) return;
+    this.#crashes = watchCrashes(this.#setup, this.#time, nodes);
+    if (hasLastingCounts(this.#setup))
+      this.#operatedKeys = planOperator(this.#setup, this.#time, nodes);
   }
 
   answered(answer: DecidedRequest): void {
@@ -63,7 +63,7 @@ export class Checkers {
 
   /** Time without traffic that must pass before `verdicts`, so that gossip can drop its keys. */
   get idleUs(): number {
-    return this.#subject.configuration.gossip ? this.#forgettingUs() : 0;
+    return this.#setup.configuration.gossip ? this.#forgettingUs() : 0;
   }
 
   /**
@@ -75,7 +75,7 @@ export class Checkers {
       this.#bound.verdict(totals),
       this.#denials.verdict(),
       this.#convergence.verdict(),
-      checkCounts(this.#subject, this.#bound.allowed, nodes, {
+      checkCounts(this.#setup, this.#bound.allowed, nodes, {
         crashes: this.#crashes,
         operatedKeys: this.#operatedKeys,
       }),
@@ -90,7 +90,7 @@ export class Checkers {
   #memory(up: readonly SimulatedNode[]): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
     // A store keeps the key of a reservation for its whole ttl.
-    const counted = this.#subject.scenario.backend ? "recentKeys" : "keys";
+    const counted = this.#setup.scenario.backend ? "recentKeys" : "keys";
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.[counted] ?? 0), 0);
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
     return {
@@ -105,7 +105,7 @@ export class Checkers {
    * Returns 0 if this would take too long to simulate.
    */
   #forgettingUs(): number {
-    const { scenario, configuration } = this.#subject;
+    const { scenario, configuration } = this.#setup;
     const intervalUs = 1_000 * configuration.gossip!.intervalMs;
     const fillUs = Math.max(...configuration.limits.map(({ windowUs }) => windowUs));
     const keys = scenario.traffic.reduce((sum, { keys: { names }, replay }) => {
@@ -133,7 +133,7 @@ export class Checkers {
 
   /** Whether a node is neither down nor paused at the end of the traffic. */
   #isUp({ index }: SimulatedNode): boolean {
-    const { faults, durationUs } = this.#subject.scenario;
+    const { faults, durationUs } = this.#setup.scenario;
     const lasting = faults.filter(
       ({ nodes, untilUs }) => nodes.includes(index) && untilUs > durationUs,
     );

@@ -3,7 +3,7 @@
 // The refill that both sides have spent is not repaid.
 
 import type { Units } from "../measure/meter.ts";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
@@ -32,13 +32,13 @@ export class ConvergenceCheck {
   readonly #spans: readonly RecoverySpan[];
 
   /** @param count returns the units requested and allowed so far. */
-  constructor(subject: Subject, time: VirtualTime, count: () => Units) {
-    this.#spans = findRecoverySpans(subject);
+  constructor(setup: RunSetup, time: VirtualTime, count: () => Units) {
+    this.#spans = findRecoverySpans(setup);
     for (const span of this.#spans) {
-      time.at(subject.startUs + span.fromUs, () => {
+      time.at(setup.startUs + span.fromUs, () => {
         span.before = count();
       });
-      time.at(subject.startUs + span.untilUs, () => {
+      time.at(setup.startUs + span.untilUs, () => {
         span.after = count();
       });
     }
@@ -68,24 +68,24 @@ export class ConvergenceCheck {
 }
 
 /** Returns the times after partitions that have no other faults. */
-function findRecoverySpans(subject: Subject): RecoverySpan[] {
-  const { scenario, configuration } = subject;
+function findRecoverySpans(setup: RunSetup): RecoverySpan[] {
+  const { scenario, configuration } = setup;
   const { gossip, limits, policy } = configuration;
   if (gossip === undefined || policy.takesCredit) return [];
   const { faults, durationUs, regions } = scenario;
   const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
     const isShared = limit >= MIN_UNITS_OF_NODE * regions.length;
-    return algorithm === "token-bucket" && isShared && windowUs >= roundUs(subject);
+    return algorithm === "token-bucket" && isShared && windowUs >= roundUs(setup);
   });
   if (!isPromised) return [];
   const repaidUs = Math.max(...limits.map(({ windowUs }) => windowUs));
   // A bucket stays full while its overflow lasts, and rule 4 hands out one capacity of that in each span.
-  const overflowSpans = spreadUs(subject) / Math.min(...limits.map(({ windowUs }) => windowUs));
-  const correctedUs = (overflowSpans + DRAIN_SPANS) * overLimitUs(subject);
+  const overflowSpans = spreadUs(setup) / Math.min(...limits.map(({ windowUs }) => windowUs));
+  const correctedUs = (overflowSpans + DRAIN_SPANS) * overLimitUs(setup);
   return faults.flatMap((fault): RecoverySpan[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
-    const fromUs = fault.untilUs + spreadUs(subject) + repaidUs + correctedUs;
-    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(subject), 2_000_000);
+    const fromUs = fault.untilUs + spreadUs(setup) + repaidUs + correctedUs;
+    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(setup), 2_000_000);
     const isQuiet = faults.every((other) => {
       return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
     });

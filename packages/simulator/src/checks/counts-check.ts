@@ -1,15 +1,15 @@
 // The "counts" check: after `churn`, all nodes count exactly the allowed units, except for a crashed node's last.
 // They also converge on the keys that were reset, or whose limits changed node by node.
 
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { SAVE_EVERY_MS } from "../world/simulated-file.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { LONGEST_ROUND } from "./gossip-bound.ts";
-import type { Allowed } from "./judge.ts";
-import { windowOf } from "./limit-account.ts";
+import type { AllowedPart } from "./judge.ts";
+import { windowOf } from "./usage-counters.ts";
 
 /** The longest time that an orderly stop may take. */
 const STOP_US = 500_000;
@@ -23,7 +23,7 @@ export interface Crash {
 
 /** Returns a list that gets each crash when it happens. A unit is kept if a running peer or a kept file has it. */
 export function watchCrashes(
-  { scenario, configuration, startUs }: Subject,
+  { scenario, configuration, startUs }: RunSetup,
   time: VirtualTime,
   nodes: readonly SimulatedNode[],
 ): Crash[] {
@@ -43,7 +43,7 @@ export function watchCrashes(
 
 /** Whether each key has one count, from which no unit comes back until a time; by default the end of the traffic. */
 export function hasLastingCounts(
-  { scenario, configuration, startUs }: Subject,
+  { scenario, configuration, startUs }: RunSetup,
   untilUs = startUs + scenario.durationUs,
 ): boolean {
   const { options, limits, policy } = configuration;
@@ -57,8 +57,8 @@ export function hasLastingCounts(
 
 /** Returns undefined unless the counts have lasted on all nodes. */
 export function checkCounts(
-  subject: Subject,
-  allowed: readonly Allowed[],
+  setup: RunSetup,
+  allowed: readonly AllowedPart[],
   nodes: readonly SimulatedNode[],
   {
     crashes,
@@ -67,11 +67,11 @@ export function checkCounts(
 ): CheckResult | undefined {
   if (nodes.some(({ longestStopUs }) => longestStopUs > STOP_US))
     return { check: "counts", held: false, detail: "a stop took more than half a second" };
-  if (!nodes.every(({ clockUs }) => hasLastingCounts(subject, clockUs))) return;
-  const limit = subject.configuration.limits[0]!;
-  const isSafe = ({ node, trueUs }: Allowed) =>
+  if (!nodes.every(({ clockUs }) => hasLastingCounts(setup, clockUs))) return;
+  const limit = setup.configuration.limits[0]!;
+  const isSafe = ({ node, trueUs }: AllowedPart) =>
     crashes.every((crash) => crash.node !== node || trueUs < crash.keptUs || trueUs > crash.atUs);
-  const leftAfter = (requests: Allowed[]) =>
+  const leftAfter = (requests: AllowedPart[]) =>
     Math.max(limit.limit - sum(requests.map(({ cost }) => cost)), 0);
   for (const [key, allowedOfKey] of Map.groupBy(allowed, ({ key }) => key)) {
     const min = leftAfter(allowedOfKey);

@@ -1,21 +1,21 @@
 // The units that nodes may allow on credit: docs/measurements/bounds.md. It shares no code with the limiter.
 
 import type { CompiledLimit, Policy } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import { sum } from "../world/sums.ts";
-import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-account.ts";
+import { type AllowedRequest, type Excess, findExcess, windowOf } from "./usage-counters.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** 0.29 × 100 is slightly less than 29. */
 const ROUNDING = 1e-9;
 
 /** Returns the units that a key may owe on all nodes that share the store of `node`; 0 if the store must decide. */
-export function maxDebt(subject: Subject, policy: Policy, node: number): number {
+export function maxDebt(setup: RunSetup, policy: Policy, node: number): number {
   const { limits, maxOvershoot, minCredit } = policy;
   if (!limits.every(takesCredit)) return 0;
-  const { faults, network } = subject.scenario;
-  const nodes = countSharing(subject, node);
-  const smallest = Math.min(...limits.map((limit) => limitInRegion(subject, limit, node).limit));
+  const { faults, network } = setup.scenario;
+  const nodes = countSharing(setup, node);
+  const smallest = Math.min(...limits.map((limit) => limitInRegion(setup, limit, node).limit));
   const overshoot = maxOvershoot * smallest;
   // A fault can leave a node alone, with the whole overshoot as its credit.
   const fewest = faults.length + network.loss + network.betweenRegions.loss > 0 ? 1 : nodes.min;
@@ -24,10 +24,10 @@ export function maxDebt(subject: Subject, policy: Policy, node: number): number 
 }
 
 /** Like `maxDebt`, for all stores together. If `regions` splits the limits, each region has one. */
-export function maxTotalDebt(subject: Subject, policy: Policy): number {
-  if (!subject.configuration.options.regions) return maxDebt(subject, policy, 0);
-  const { regions } = subject.scenario;
-  return sum([...new Set(regions)].map((name) => maxDebt(subject, policy, regions.indexOf(name))));
+export function maxTotalDebt(setup: RunSetup, policy: Policy): number {
+  if (!setup.configuration.options.regions) return maxDebt(setup, policy, 0);
+  const { regions } = setup.scenario;
+  return sum([...new Set(regions)].map((name) => maxDebt(setup, policy, regions.indexOf(name))));
 }
 
 function takesCredit(limit: CompiledLimit): boolean {

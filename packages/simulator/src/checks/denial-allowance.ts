@@ -8,12 +8,12 @@ import {
   type Policy,
   partOfLimit,
 } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import { maxDebt } from "./credit-allowance.ts";
 import { overLimitUs, spreadUs } from "./gossip-spans.ts";
-import { windowOf } from "./limit-account.ts";
+import { windowOf } from "./usage-counters.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
@@ -35,7 +35,7 @@ export interface Attempt {
   /** The virtual time of the decision. */
   readonly atUs: number;
   readonly node: number;
-  readonly life: number;
+  readonly generation: number;
   /** The state of a gossiping node at a denial. */
   readonly gossip?: Pick<GossipStatus, "peers"> | undefined;
   /** The offset of the node's clock; undefined once that clock was set. */
@@ -61,12 +61,12 @@ export interface DenialAllowance {
  * @param all the attempts of its key, in order of time.
  */
 export function findAllowance(
-  subject: Subject,
+  setup: RunSetup,
   denial: Attempt,
   all: readonly Attempt[],
 ): DenialAllowance | "any" {
-  const { scenario, configuration } = subject;
-  const { policy, source, node, life, skewUs } = denial;
+  const { scenario, configuration } = setup;
+  const { policy, source, node, generation, skewUs } = denial;
   // These counts depend on more than the key's own requests under one set of limits.
   if (all.some((other) => other.policy.identity !== policy.identity)) return "any";
   if (policy.hasPermits) return "any";
@@ -79,7 +79,7 @@ export function findAllowance(
   const exact: DenialAllowance = {
     limits: policy.limits
       .filter(({ soft }) => !soft)
-      .map((limit) => limitInRegion(subject, limit, node)),
+      .map((limit) => limitInRegion(setup, limit, node)),
     counted: attempts.filter((other) => {
       return (
         other.allowed &&
@@ -94,24 +94,24 @@ export function findAllowance(
   };
   if (!isFallback && configuration.coordination === "central") return exact;
   if (!isFallback && configuration.coordination === "hybrid")
-    return widenForCredit(exact, maxDebt(subject, policy, node));
+    return widenForCredit(exact, maxDebt(setup, policy, node));
   if (skewUs === undefined) return "any";
-  if (configuration.gossip) return widenForGossip(subject, { ...exact, skewUs }, denial, attempts);
-  const counted = exact.counted.filter((other) => other.node === node && other.life === life);
+  if (configuration.gossip) return widenForGossip(setup, { ...exact, skewUs }, denial, attempts);
+  const counted = exact.counted.filter((other) => other.node === node && other.generation === generation);
   const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
   return isFallback && policy.onStoreFailure === "share"
-    ? narrowToShare(subject, alone, node, attempts)
+    ? narrowToShare(setup, alone, node, attempts)
     : alone;
 }
 
 /** A cost above the share must pass if the share is unused. The debt that it leaves may last beyond a window. */
 function narrowToShare(
-  subject: Subject,
+  setup: RunSetup,
   alone: DenialAllowance,
   node: number,
   attempts: readonly Attempt[],
 ): DenialAllowance {
-  const nodes = countSharing(subject, node).max;
+  const nodes = countSharing(setup, node).max;
   const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const largest = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
   const debtsUs = limits.map((limit) =>
@@ -139,14 +139,14 @@ function widenForCredit(exact: DenialAllowance, debt: number): DenialAllowance {
 
 /** A node counts only units that were allowed, so it denies no key within its limit. The exceptions are named below. */
 function widenForGossip(
-  subject: Subject,
+  setup: RunSetup,
   exact: DenialAllowance,
-  { policy, node, life }: Attempt,
+  { policy, node, generation }: Attempt,
   attempts: readonly Attempt[],
 ): DenialAllowance {
-  const isHere = (other: Attempt) => other.node === node && other.life === life;
+  const isHere = (other: Attempt) => other.node === node && other.generation === generation;
   const isShared = !attempts.every(isHere);
-  const overUs = overLimitUs(subject);
+  const overUs = overLimitUs(setup);
   const denied = sumUp(attempts, (other) => Number(isHere(other) && !other.allowed));
   const shifted = new Map(
     exact.limits
@@ -156,7 +156,7 @@ function widenForGossip(
   return {
     ...exact,
     // Rule 4: the debt of a peer starts the thinning here too.
-    ageUs: isShared && exact.limits.some(isBucket) ? spreadUs(subject) + overUs : 0,
+    ageUs: isShared && exact.limits.some(isBucket) ? spreadUs(setup) + overUs : 0,
     margin(denial, limit) {
       const { atUs, gossip } = denial;
       // Rule 4: each denial prolongs the thinning, so only the first of a series is judged.

@@ -2,13 +2,13 @@
 // the key's units in use, its cost and the allowance of docs/measurements/bounds.md must together exceed a limit.
 
 import { type CompiledLimit, costOf, unitsOf } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
-import { formatCount } from "../reports/counts.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
+import { formatCount } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { type Attempt, type DenialAllowance, findAllowance } from "./denial-allowance.ts";
-import { createUsageCounter } from "./limit-account.ts";
+import { createUsageCounter } from "./usage-counters.ts";
 
 /** Buckets use fractions here, and whole numbers in the limiter. */
 const ROUNDING = 1e-9;
@@ -17,24 +17,24 @@ const ROUNDING = 1e-9;
 type Answer = Omit<Attempt, "policy" | "cost" | "lateUnits">;
 
 export class DenialsCheck {
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #isWithin: (key: string) => boolean;
   readonly #answers = new Map<string, Answer[]>();
 
   /** @param isWithin whether the ideal has allowed all requests of a key so far. */
-  constructor(subject: Subject, isWithin: (key: string) => boolean) {
-    this.#subject = subject;
+  constructor(setup: RunSetup, isWithin: (key: string) => boolean) {
+    this.#setup = setup;
     this.#isWithin = isWithin;
   }
 
-  answered({ request, decision, node, life, decidedUs }: DecidedRequest, nowUs: number): void {
+  answered({ request, decision, node, generation, decidedUs }: DecidedRequest, nowUs: number): void {
     const { allowed, source } = decision;
     this.#add({
       request,
       allowed,
       source,
       node: node.index,
-      life,
+      generation,
       gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
       skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
       atUs: source === "store" ? decidedUs : nowUs,
@@ -48,7 +48,7 @@ export class DenialsCheck {
       allowed: false,
       source: "lost",
       node: request.node,
-      life: -1,
+      generation: -1,
       skewUs: 0,
       atUs,
     });
@@ -81,7 +81,7 @@ export class DenialsCheck {
       check: "denials",
       held: false,
       detail: `${all}, ${beyond.length} beyond the allowance; the first hit ${example}`,
-      atMs: (first.atUs - this.#subject.startUs) / 1_000,
+      atMs: (first.atUs - this.#setup.startUs) / 1_000,
     };
   }
 
@@ -91,11 +91,11 @@ export class DenialsCheck {
     const parts = answers.flatMap((answer) => this.#divide(answer));
     const excused = new Set<SimulatedRequest>();
     for (const attempts of Map.groupBy(parts, ({ policy }) => policy.name).values()) {
-      const byDecider = Map.groupBy(attempts.filter(isDenial), ({ source, node, life, skewUs }) => {
-        return `${source} ${node} ${life} ${skewUs}`;
+      const byDecider = Map.groupBy(attempts.filter(isDenial), ({ source, node, generation, skewUs }) => {
+        return `${source} ${node} ${generation} ${skewUs}`;
       });
       for (const denials of byDecider.values()) {
-        const allowance = findAllowance(this.#subject, denials[0]!, attempts);
+        const allowance = findAllowance(this.#setup, denials[0]!, attempts);
         const found =
           allowance === "any"
             ? denials
@@ -109,11 +109,11 @@ export class DenialsCheck {
   #divide(answer: Answer): Attempt[] {
     const { request, source, atUs } = answer;
     const { key, plan, cost: estimate } = toCheckRequest(request);
-    const { policies = [] } = this.#subject.configuration.limitsOf(key, plan, atUs) ?? {};
-    const hasWaited = atUs > this.#subject.startUs + request.atUs;
+    const { policies = [] } = this.#setup.configuration.limitsOf(key, plan, atUs) ?? {};
+    const hasWaited = atUs > this.#setup.startUs + request.atUs;
     // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
     const mayBeSent =
-      hasWaited || (answer.allowed && this.#subject.configuration.coordination === "hybrid");
+      hasWaited || (answer.allowed && this.#setup.configuration.coordination === "hybrid");
     const isUnanswered =
       mayBeSent && !["store", "cache", "credit", "local", "gossip"].includes(source);
     return policies.map((policy) => {

@@ -1,7 +1,7 @@
 // The "fairness" check: nodes with equal traffic allow equal shares of it. Measured by Jain's index over the allowed
 // share of each node. Source: Jain, Chiu, Hawe, "A quantitative measure of fairness" (1984).
 
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
@@ -17,13 +17,13 @@ const MIN_WINDOWS = 5;
 
 /** Records the requested and allowed units of each node. */
 export class FairnessCheck {
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #asked: number[];
   readonly #allowed: number[];
 
-  constructor(subject: Subject) {
-    const zeros = () => new Array<number>(subject.scenario.nodes).fill(0);
-    this.#subject = subject;
+  constructor(setup: RunSetup) {
+    const zeros = () => new Array<number>(setup.scenario.nodes).fill(0);
+    this.#setup = setup;
     this.#asked = zeros();
     this.#allowed = zeros();
   }
@@ -52,8 +52,8 @@ export class FairnessCheck {
 
   /** Whether all nodes are in one region and get the same share of every key, without faults. */
   #areAlike(): boolean {
-    const { nodes, faults, regions, traffic, clockSkewMs, durationUs } = this.#subject.scenario;
-    const { limits } = this.#subject.configuration;
+    const { nodes, faults, regions, traffic, clockSkewMs, durationUs } = this.#setup.scenario;
+    const { limits } = this.#setup.configuration;
     // If clocks differ, a window starts earlier on some nodes, and these take most of its units.
     const isSteady = limits.every(({ algorithm }) => algorithm === "token-bucket");
     if (clockSkewMs > 0 && !isSteady) return false;

@@ -3,11 +3,11 @@
 // Units on credit come on top.
 
 import { type CompiledLimit, type Policy, partOfLimit } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
 import { RunningTotal, sum } from "../world/sums.ts";
 import { findCreditExcess, maxDebt } from "./credit-allowance.ts";
-import { type AllowedRequest, type Excess, findExcess, windowOf } from "./limit-account.ts";
+import { type AllowedRequest, type Excess, findExcess, windowOf } from "./usage-counters.ts";
 
 /** A node publishes its counts once in a round, and a round lasts up to this many intervals. */
 export const LONGEST_ROUND = 1.1;
@@ -41,16 +41,16 @@ interface Traced extends AllowedRequest {
 }
 
 export class GossipBound {
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   /** The latest side of each node. It stays one object until it changes, so that its requests are counted once. */
   readonly #sides = new Map<string, Side>();
 
-  constructor(subject: Subject) {
-    this.#subject = subject;
+  constructor(setup: RunSetup) {
+    this.#setup = setup;
   }
 
   originOf(node: SimulatedNode, nowUs: number): GossipOrigin {
-    const { options, gossip } = this.#subject.configuration;
+    const { options, gossip } = this.#setup.configuration;
     const { instance, region, peers, keysWaiting } = node.gossip()!;
     const reached = peers.filter((peer) => {
       return peer.state === "reachable" && (!options.regions || peer.region === region);
@@ -72,8 +72,8 @@ export class GossipBound {
 
   /** Returns the largest excess of one key over the bound. Requests must be in order of time. */
   findExcess(whole: CompiledLimit, requests: readonly Traced[], policy: Policy): Excess {
-    const { regions } = this.#subject.scenario;
-    const weights = this.#subject.configuration.options.regions;
+    const { regions } = this.#setup.scenario;
+    const weights = this.#setup.configuration.options.regions;
     let worst = { units: 0, trueUs: 0 };
     for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
       const limit = weights
@@ -81,7 +81,7 @@ export class GossipBound {
         : whole;
       const counted = requests.filter((request) => isCounted(limit, side, request));
       const lagging = withLag(limit, side, counted);
-      const credit = maxDebt(this.#subject, policy, regions.indexOf(side.region));
+      const credit = maxDebt(this.#setup, policy, regions.indexOf(side.region));
       const maxOvershoot = credit > 0 ? policy.maxOvershoot : 0;
       // Unlike under "hybrid", each window stands alone, because gossip carries no excess into the next one.
       const excess =

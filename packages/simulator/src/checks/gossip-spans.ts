@@ -1,9 +1,9 @@
 // The durations in the promises of gossip. They are not imported from the limiter, so that a change there is noticed.
 
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 
 /** Returns the time between two exchanges of the most distant nodes. */
-export function roundUs({ scenario, configuration }: Subject): number {
+export function roundUs({ scenario, configuration }: RunSetup): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   return (
     1_000 *
@@ -12,11 +12,11 @@ export function roundUs({ scenario, configuration }: Subject): number {
 }
 
 /** Returns the time until a count has reached all nodes: five rounds, for up to 200 nodes. */
-export function spreadUs(subject: Subject): number {
-  return 5 * roundUs(subject);
+export function spreadUs(setup: RunSetup): number {
+  return 5 * roundUs(setup);
 }
 
 /** Returns how long rule 4 thins out a key after a denial: eight intervals, and a second at least. */
-export function overLimitUs({ configuration }: Subject): number {
+export function overLimitUs({ configuration }: RunSetup): number {
   return 1_000 * Math.max(8 * configuration.gossip!.intervalMs, 1_000);
 }

@@ -1,15 +1,15 @@
 // Compares the allowed requests of a run with the limits, for the "bound" check.
 
 import { type CompiledLimit, isBucket, nameOfPart, type Policy } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
-import { formatCount, formatUnits } from "../reports/counts.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
+import { formatCount, formatUnits } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
 import type { GossipOrigin } from "./gossip-bound.ts";
-import type { AllowedRequest, Excess } from "./limit-account.ts";
+import type { AllowedRequest, Excess } from "./usage-counters.ts";
 
 /** A part of an allowed request. */
-export interface Allowed extends AllowedRequest {
+export interface AllowedPart extends AllowedRequest {
   readonly policy: Policy;
   readonly key: string;
   /** The index of the node that allowed it. */
@@ -24,9 +24,9 @@ export interface Allowed extends AllowedRequest {
 /** The promise of a coordination for one run. */
 export interface Bound {
   /** Allowed requests in order of time. With failovers there is one history for each server that was the store. */
-  readonly histories: readonly (readonly Allowed[])[];
+  readonly histories: readonly (readonly AllowedPart[])[];
   /** Returns the largest excess of one account over the bound. */
-  readonly excessOf: (limit: CompiledLimit, requests: readonly Allowed[]) => Excess;
+  readonly excessOf: (limit: CompiledLimit, requests: readonly AllowedPart[]) => Excess;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
@@ -35,7 +35,7 @@ export interface Bound {
  * Returns the units by which the regions' parts of a limit exceed the whole. Each part is at least 1, so a limit of 2
  * becomes 3 if it is split between three regions.
  */
-export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit): number {
+export function roundedUp({ configuration }: RunSetup, { limit }: CompiledLimit): number {
   const weights = Object.values(configuration.options.regions ?? {});
   const whole = sum(weights);
   const parts = weights.map((weight) => Math.max(Math.floor((limit * weight) / whole), 1));
@@ -43,12 +43,12 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
 }
 
 /** The allowed requests of a key under the same limits are counted together. */
-export function accountOf({ group, policy, key }: Allowed): string {
+export function accountOf({ group, policy, key }: AllowedPart): string {
   return `${group} ${policy.identity} ${key}`;
 }
 
 /** Checks that all allowed requests are within the limits plus the allowances. Reports the largest breach. */
-export function judge({ startUs }: Subject, bound: Bound): CheckResult {
+export function judge({ startUs }: RunSetup, bound: Bound): CheckResult {
   const accounts = bound.histories.flatMap((history) => [
     ...Map.groupBy(history, accountOf).values(),
   ]);

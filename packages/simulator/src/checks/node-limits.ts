@@ -1,12 +1,12 @@
 // The part of a limit that applies on one node.
 
 import { type CompiledLimit, partOfLimit } from "tidegate/internal";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import { sum } from "../world/sums.ts";
 
 /** Returns the limit of a node's region, if `regions` splits it. */
 export function limitInRegion(
-  { scenario, configuration }: Subject,
+  { scenario, configuration }: RunSetup,
   limit: CompiledLimit,
   node: number,
 ): CompiledLimit {
@@ -16,7 +16,7 @@ export function limitInRegion(
 }
 
 /** Returns the number of nodes by which a node may divide a limit. A restarted node counts twice for a while. */
-export function countSharing({ scenario, configuration }: Subject, node: number) {
+export function countSharing({ scenario, configuration }: RunSetup, node: number) {
   const { regions, faults } = scenario;
   const min = regions.filter(
     (region) => !configuration.options.regions || region === regions[node],

@@ -9,7 +9,7 @@ import {
   REPORT_MS,
 } from "tidegate-envoy-quota";
 import { Meter } from "../measure/meter.ts";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult, ConfigurationReport } from "../reports/report.ts";
 import { POLICY } from "../scenario/configurations.ts";
 import { listFailovers } from "../scenario/faults.ts";
@@ -26,7 +26,7 @@ import { type EnvoyConnection, SimulatedEnvoy } from "./simulated-envoy.ts";
 const FIRST_SHARE_US = 500_000;
 
 export class EnvoyRun {
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #time: VirtualTime;
   readonly #store: SimulatedStore;
   readonly #limit: QuotaLimit;
@@ -38,15 +38,15 @@ export class EnvoyRun {
   /** The largest sum of the rates of one key at a moment when one of them grew, per second. */
   #mostAssigned = 0;
 
-  constructor(subject: Subject) {
-    const { scenario, configuration, startUs } = subject;
+  constructor(setup: RunSetup) {
+    const { scenario, configuration, startUs } = setup;
     const { seed, regions, faults } = scenario;
     const time = new VirtualTime(startUs - 1e6);
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
     const failovers = listFailovers(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
     const limit = quotaLimits(compileWithoutNode(POLICY, configuration.options))("", 0);
-    this.#subject = subject;
+    this.#setup = setup;
     this.#time = time;
     this.#store = store;
     this.#limit = limit;
@@ -70,11 +70,11 @@ export class EnvoyRun {
   }
 
   async report(): Promise<ConfigurationReport> {
-    const { scenario, configuration, startUs } = this.#subject;
+    const { scenario, configuration, startUs } = this.#setup;
     const { seed, durationUs, nodes } = scenario;
     const { envoys, traffic } = configuration;
     const time = this.#time;
-    const meter = new Meter(this.#subject, time);
+    const meter = new Meter(this.#setup, time);
     const draw = createWeighted(envoys!.weights, createSeededRandom(seed, 6));
     for (const request of createRequests(traffic, nodes, seed)) {
       const nowUs = startUs + request.atUs;
@@ -117,8 +117,8 @@ export class EnvoyRun {
 
   #grown(key: string): void {
     const { nowUs } = this.#time;
-    const atUs = nowUs - this.#subject.startUs;
-    const isCutOff = this.#subject.scenario.faults.some(({ fault, ...span }) => {
+    const atUs = nowUs - this.#setup.startUs;
+    const isCutOff = this.#setup.scenario.faults.some(({ fault, ...span }) => {
       const isOfLog =
         fault.startsWith("store-") || ["partition", "network", "pause"].includes(fault);
       return (

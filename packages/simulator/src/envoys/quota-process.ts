@@ -21,7 +21,7 @@ export class QuotaProcess {
   /** Undefined while the process is down. */
   node: QuotaNode | undefined;
   readonly #options: QuotaProcessOptions;
-  #life = 0;
+  #generation = 0;
   #paused: (() => void)[] | undefined;
 
   constructor(options: QuotaProcessOptions) {
@@ -37,11 +37,11 @@ export class QuotaProcess {
   connect(receive: EnvoyLink["send"]): EnvoyConnection {
     const { store, limit, sent } = this.#options;
     const { time, network } = store;
-    const life = this.#life;
+    const generation = this.#generation;
     const latencyUs = Math.ceil(1_000 * network.options.latencyMs);
     const toEnvoy = (work: () => void) => void time.at(time.nowUs + latencyUs, work);
-    const toNode = (work: () => void) => toEnvoy(() => this.#run(life, work));
-    const isOpen = () => life === this.#life;
+    const toNode = (work: () => void) => toEnvoy(() => this.#run(generation, work));
+    const isOpen = () => generation === this.#generation;
     const stream = this.node!.open({
       send(assignments) {
         const copy = new Map(assignments);
@@ -67,15 +67,15 @@ export class QuotaProcess {
   }
 
   crash(): void {
-    this.#life += 1;
+    this.#generation += 1;
     this.node = undefined;
     this.#paused = undefined;
   }
 
   restart(): void {
     const { index, store } = this.#options;
-    const life = this.#life;
-    const loop = createLoop(store.time, (work) => this.#run(life, work));
+    const generation = this.#generation;
+    const loop = createLoop(store.time, (work) => this.#run(generation, work));
     const log: ClaimLog = (text, after) =>
       new Promise((resolve, reject) => {
         const fail = () => reject(new Error("the store does not answer"));
@@ -84,7 +84,7 @@ export class QuotaProcess {
           const page = await this.#options.log(text, after);
           this.#travel("answers", () => {
             cancel();
-            this.#run(life, () => resolve(page));
+            this.#run(generation, () => resolve(page));
           });
         };
         store.calls += 1;
@@ -94,7 +94,7 @@ export class QuotaProcess {
         });
       });
     const timer = { ...loop, now: () => store.time.nowUs / 1_000 };
-    this.node = new QuotaNode({ name: `${index}.${life}`, log, timer });
+    this.node = new QuotaNode({ name: `${index}.${generation}`, log, timer });
   }
 
   redeploy(): void {
@@ -125,9 +125,9 @@ export class QuotaProcess {
     if (travelUs !== undefined) time.at(time.nowUs + travelUs, arrive);
   }
 
-  #run(life: number, work: () => void): void {
-    if (life !== this.#life) return;
+  #run(generation: number, work: () => void): void {
+    if (generation !== this.#generation) return;
     if (this.#paused === undefined) work();
-    else this.#paused.push(() => this.#run(life, work));
+    else this.#paused.push(() => this.#run(generation, work));
   }
 }

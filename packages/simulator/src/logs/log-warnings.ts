@@ -2,7 +2,7 @@
 
 import { BlockList, isIP } from "node:net";
 import { formatNumber, show } from "tidegate/internal/options";
-import { formatCount, formatShare } from "../reports/counts.ts";
+import { formatCount, formatShare } from "../reports/format-counts.ts";
 import { formatLength, formatPeriod } from "../reports/log-times.ts";
 import { sum } from "../world/sums.ts";
 import type { Log } from "./read-log.ts";

@@ -7,11 +7,11 @@ import { createSeededRandom } from "../world/seeded-random.ts";
 import { SimulatedBackend } from "../world/simulated-backend.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { createLoop, type VirtualTime } from "../world/virtual-time.ts";
-import type { Subject } from "./subject.ts";
+import type { RunSetup } from "./run-setup.ts";
 
 /** Creates a function that decides a request. Without a backend, it calls `decided` before it returns. */
 export function createIdeal(
-  { scenario, configuration }: Subject,
+  { scenario, configuration }: RunSetup,
   time: VirtualTime,
   decided: (request: SimulatedRequest, decision: Decision) => void,
 ): (request: SimulatedRequest) => void {

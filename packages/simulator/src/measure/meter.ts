@@ -1,14 +1,14 @@
 // Measures a configuration and compares it with the ideal.
 
 import type { Decision, Source } from "tidegate";
-import { describeLimits } from "../reports/counts.ts";
+import { describeLimits } from "../reports/format-counts.ts";
 import type { ConfigurationReport, StreamReport, WorstSecond } from "../reports/report.ts";
 import { addTo, sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { createIdeal } from "./ideal.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
-import type { Subject } from "./subject.ts";
+import type { RunSetup } from "./run-setup.ts";
 
 /** Units of one key since the start. */
 interface KeyUnits {
@@ -44,7 +44,7 @@ const MAX_INTERVALS = 240;
 /** Counts requests and decisions for the report. */
 export class Meter {
   readonly deniedKeys = new Set<string>();
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #time: VirtualTime;
   readonly #ideal;
   readonly #keys = new Map<string, KeyUnits>();
@@ -58,14 +58,14 @@ export class Meter {
   #requests = 0;
   #lost = 0;
 
-  constructor(subject: Subject, time: VirtualTime) {
-    const { durationUs, traffic, isReplay } = subject.scenario;
-    this.#subject = subject;
+  constructor(setup: RunSetup, time: VirtualTime) {
+    const { durationUs, traffic, isReplay } = setup.scenario;
+    this.#setup = setup;
     this.#time = time;
-    this.#ideal = createIdeal(subject, time, (request, decision) => {
+    this.#ideal = createIdeal(setup, time, (request, decision) => {
       if (decision.allowed) this.#allowedByIdeal(request);
       else this.#getOrCreateCount(request.key).isWithin = false;
-      if (subject.isIdeal) this.answered(request, decision);
+      if (setup.isIdeal) this.answered(request, decision);
     });
     this.#traffic = traffic.map(({ name }) => ({
       name,
@@ -93,7 +93,7 @@ export class Meter {
 
   #reportProgress(): void {
     if (this.#steps++ % PROGRESS_STEPS !== 0) return;
-    const { progress, startUs, scenario } = this.#subject;
+    const { progress, startUs, scenario } = this.#setup;
     progress?.(Math.min(Math.max(this.#time.nowUs - startUs, 0) / scenario.durationUs, 1));
   }
 
@@ -125,7 +125,7 @@ export class Meter {
 
   #addToSecond(seconds: Map<number, number>, atUs: number, units: number): void {
     // No second of the ideal is worse than its first, and a long log has millions of them.
-    if (!this.#subject.isIdeal || atUs < 1e6) addTo(seconds, Math.floor(atUs / 1e6), units);
+    if (!this.#setup.isIdeal || atUs < 1e6) addTo(seconds, Math.floor(atUs / 1e6), units);
   }
 
   /** Counts the decision on a request. */
@@ -133,7 +133,7 @@ export class Meter {
     { atUs, key, units, stream }: SimulatedRequest,
     { allowed, source }: Pick<Decision, "allowed" | "source">,
   ): void {
-    const nowUs = this.#time.nowUs - this.#subject.startUs;
+    const nowUs = this.#time.nowUs - this.#setup.startUs;
     const count = this.#getOrCreateCount(key);
     count.waiting -= units;
     this.#latency.add(nowUs - atUs);
@@ -177,7 +177,7 @@ export class Meter {
 
   /** The meter counts no calls, messages or unanswered requests. A run that has some replaces those zeros. */
   measured(): Omit<ConfigurationReport, "verdicts"> {
-    const { name, coordination, options } = this.#subject.configuration;
+    const { name, coordination, options } = this.#setup.configuration;
     const within = [...this.#keys.values()].filter(({ isWithin }) => isWithin);
     const { units, allowedUnits, idealUnits } = this.units();
     return {

@@ -6,35 +6,35 @@ import type { SimulatedRequest } from "../world/traffic.ts";
 import { VirtualTime } from "../world/virtual-time.ts";
 import { createIdeal } from "./ideal.ts";
 import { Meter } from "./meter.ts";
-import type { Subject } from "./subject.ts";
+import type { RunSetup } from "./run-setup.ts";
 
 const PROGRESS_STEPS = 1_000;
 
 /** @param requests in the order of time. They replace those of the scenario's only stream. */
 export async function replayExactly(
-  subject: Subject,
+  setup: RunSetup,
   requests: Iterable<ReplayedRequest>,
 ): Promise<{ report: ConfigurationReport; deniedKeys: Set<string> }> {
-  const time = new VirtualTime(subject.startUs);
-  const meter = new Meter({ ...subject, isIdeal: true }, time);
-  await play(subject, time, requests, (request) => meter.arrived(request));
+  const time = new VirtualTime(setup.startUs);
+  const meter = new Meter({ ...setup, isIdeal: true }, time);
+  await play(setup, time, requests, (request) => meter.arrived(request));
   return { report: { ...meter.measured(), verdicts: [] }, deniedKeys: meter.deniedKeys };
 }
 
 /** Like `replayExactly`, without the time and memory for a whole report. */
-export async function countDenials(subject: Subject, requests: Iterable<ReplayedRequest>) {
-  const time = new VirtualTime(subject.startUs);
+export async function countDenials(setup: RunSetup, requests: Iterable<ReplayedRequest>) {
+  const time = new VirtualTime(setup.startUs);
   let [decided, denied] = [0, 0];
-  const decide = createIdeal(subject, time, ({ atUs }, { allowed }) => {
-    if (decided++ % PROGRESS_STEPS === 0) subject.progress?.(atUs / subject.scenario.durationUs);
+  const decide = createIdeal(setup, time, ({ atUs }, { allowed }) => {
+    if (decided++ % PROGRESS_STEPS === 0) setup.progress?.(atUs / setup.scenario.durationUs);
     if (!allowed) denied += 1;
   });
-  await play(subject, time, requests, decide);
+  await play(setup, time, requests, decide);
   return denied;
 }
 
 async function play(
-  { startUs, configuration }: Subject,
+  { startUs, configuration }: RunSetup,
   time: VirtualTime,
   requests: Iterable<ReplayedRequest>,
   send: (request: SimulatedRequest) => void,

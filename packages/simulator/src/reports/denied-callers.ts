@@ -1,7 +1,7 @@
 // Who is denied in a replay, and when. For the terminal and the HTML page.
 
 import { formatNumber, show } from "tidegate/internal/options";
-import { formatCount, formatShare } from "./counts.ts";
+import { formatCount, formatShare } from "./format-counts.ts";
 import { formatLength, formatTime } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 

@@ -1,7 +1,7 @@
 // Formats the times of a replay as its log has them. Without dates, they count from the first request.
 
 import { parseInstant, readOffset } from "../logs/parse-instant.ts";
-import { DAY_MS } from "../scenario/blocks.ts";
+import { DAY_MS } from "../scenario/shared-schemas.ts";
 
 interface Recording {
   readonly start?: string | undefined;

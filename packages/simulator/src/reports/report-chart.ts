@@ -1,6 +1,6 @@
 // Draws the chart of one configuration: requested, allowed and ideal units over time, and the faults.
 
-import { DAY_MS } from "../scenario/blocks.ts";
+import { DAY_MS } from "../scenario/shared-schemas.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
 import { formatLength, formatTime, localMs } from "./log-times.ts";

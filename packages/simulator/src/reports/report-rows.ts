@@ -3,7 +3,7 @@
 import type { Source } from "tidegate";
 import { formatNumber } from "tidegate/internal/options";
 import { sum } from "../world/sums.ts";
-import { formatShare } from "./counts.ts";
+import { formatShare } from "./format-counts.ts";
 import { formatTime } from "./log-times.ts";
 import type {
   CheckResult,

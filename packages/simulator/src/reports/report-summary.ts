@@ -1,4 +1,4 @@
-import { formatCount } from "./counts.ts";
+import { formatCount } from "./format-counts.ts";
 import { formatLength } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 

@@ -1,7 +1,7 @@
 // Formats the report of a simulation for a terminal: a table with a column for each configuration. If the terminal is
 // too narrow, the columns are split into several tables.
 
-import { formatCount } from "./counts.ts";
+import { formatCount } from "./format-counts.ts";
 import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
 import { describeFault, describeWhen } from "./fault-marks.ts";
 import { formatPeriod } from "./log-times.ts";

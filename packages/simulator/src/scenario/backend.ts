@@ -1,7 +1,7 @@
 // The backend of a scenario: it does the work of the requests that are allowed.
 
 import { optional, type Schema, type SectionOf, section, word } from "tidegate-schema";
-import { span, toUs } from "./blocks.ts";
+import { span, toUs } from "./shared-schemas.ts";
 
 const entries = {
   /** Mean time that a request takes. */

@@ -18,7 +18,7 @@ import {
   whole,
   word,
 } from "tidegate-schema";
-import { anyNumber, type ScenarioFrame, span, toUs } from "./blocks.ts";
+import { anyNumber, type ScenarioFrame, span, toUs } from "./shared-schemas.ts";
 import type { CheckedTraffic } from "./streams.ts";
 
 /** Name of the simulated policy. */

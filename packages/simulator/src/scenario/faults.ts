@@ -25,7 +25,7 @@ import {
   type ScenarioFrame,
   span,
   toUs,
-} from "./blocks.ts";
+} from "./shared-schemas.ts";
 import { type NetworkOptions, networkEntries } from "./network.ts";
 
 const EXAMPLE = "{ fault: crash, at: 5s, for: 2s }";

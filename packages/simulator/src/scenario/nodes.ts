@@ -10,7 +10,7 @@ import {
   section,
   whole,
 } from "tidegate-schema";
-import { createNameSchema, DAY_MS, type Findings } from "./blocks.ts";
+import { createNameSchema, DAY_MS, type Findings } from "./shared-schemas.ts";
 
 const MAX_NODES = 200;
 const MAX_REGIONS = 16;

@@ -20,7 +20,7 @@ import {
   withUnit,
 } from "tidegate-schema";
 import { backend, completeBackend } from "./backend.ts";
-import { createNameSchema, DAY_MS, type Findings, orElse, toUs } from "./blocks.ts";
+import { createNameSchema, DAY_MS, type Findings, orElse, toUs } from "./shared-schemas.ts";
 import {
   type CheckedConfiguration,
   completeConfiguration,

@@ -20,7 +20,7 @@ import {
   word,
 } from "tidegate-schema";
 import { formatInstant, parseInstant, readOffset } from "../logs/parse-instant.ts";
-import { anyNumber, createNameSchema, instant, type ScenarioFrame, span, toUs } from "./blocks.ts";
+import { anyNumber, createNameSchema, instant, type ScenarioFrame, span, toUs } from "./shared-schemas.ts";
 import { prepareReplay, REQUESTS_EXPECTED, type ReplayedRequest, requestKey } from "./replay.ts";
 
 const MAX_KEYS = 100_000;

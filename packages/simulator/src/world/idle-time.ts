@@ -2,7 +2,7 @@
 // all their machines were suspended, and woke shortly before the next request.
 
 import { dependsOnNodes } from "tidegate/internal/options";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -23,17 +23,17 @@ interface World {
 export class IdleTime {
   /** For each total: its estimated growth in the skipped time. */
   readonly skipped: number[];
-  readonly #subject: Subject;
+  readonly #setup: RunSetup;
   readonly #world: World;
   /** The time that runs on each side of a gap. Infinity if nothing may be skipped, or idle nodes cost nothing. */
   readonly #marginUs: number = Number.POSITIVE_INFINITY;
 
-  constructor(subject: Subject, world: World) {
-    this.#subject = subject;
+  constructor(setup: RunSetup, world: World) {
+    this.#setup = setup;
     this.#world = world;
     this.skipped = world.readTotals().map(() => 0);
-    const { isReplay, backend, regions } = subject.scenario;
-    const { gossip, policy, coordination } = subject.configuration;
+    const { isReplay, backend, regions } = setup.scenario;
+    const { gossip, policy, coordination } = setup.configuration;
     if (!isReplay || backend !== undefined) return;
     const farMs = new Set(regions).size > 1 ? (gossip?.regionIntervalMs ?? 0) : 0;
     if (gossip !== undefined) this.#marginUs = ROUNDS * 1_000 * Math.max(gossip.intervalMs, farMs);
@@ -64,7 +64,7 @@ export class IdleTime {
   }
 
   #nextFaultUs(): number {
-    const { startUs, scenario } = this.#subject;
+    const { startUs, scenario } = this.#setup;
     const ahead = scenario.faults.filter(
       ({ untilUs }) => startUs + untilUs + FAULT_MARGIN_US > this.#world.time.nowUs,
     );

@@ -2,7 +2,7 @@
 // These keys are apart from the traffic, so its figures and bounds stay as they are.
 
 import { calendarWindow, type Limiter } from "tidegate";
-import type { Subject } from "../measure/subject.ts";
+import type { RunSetup } from "../measure/run-setup.ts";
 import { POLICY } from "../scenario/configurations.ts";
 import { below, createSeededRandom } from "./seeded-random.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
@@ -16,7 +16,7 @@ const ADDED_LIMIT = calendarWindow({ name: "operator", limit: 1_000_000_000, per
 
 /** Schedules the calls, and returns their keys. Each moment has its own, because a later reset would hide an error. */
 export function planOperator(
-  { scenario, configuration, startUs }: Subject,
+  { scenario, configuration, startUs }: RunSetup,
   time: VirtualTime,
   nodes: readonly SimulatedNode[],
 ): string[] {

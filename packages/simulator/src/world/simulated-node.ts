@@ -17,8 +17,8 @@ export interface DecidedRequest {
   readonly request: SimulatedRequest;
   readonly decision: Decision;
   readonly node: SimulatedNode;
-  /** The life of the limiter that decided. After a restart, the old one still answers its requests. */
-  readonly life: number;
+  /** The generation of the limiter that decided. After a restart, the old one still answers its requests. */
+  readonly generation: number;
   /** The units that the request takes from each count, and keeps after its settlement. */
   readonly parts: readonly Part[];
   /** The end of its work. Only for an allowed request in a scenario with a backend. */
@@ -56,7 +56,7 @@ export class SimulatedNode {
   /** False after a restart with gossip, until the node has the counts of its peers. */
   isReady = true;
   /** Number of crashes and restarts so far. */
-  life = 0;
+  generation = 0;
   /** Number of times that the clock was set. */
   steps = 0;
   /** The virtual time at which the clock was last set. */
@@ -70,7 +70,7 @@ export class SimulatedNode {
   #connection: ConnectedStore | undefined;
   #transport: SimulatedTransport | undefined;
   #status: (() => GossipStatus) | undefined;
-  /** Number of the last life that ended in a crash. Later ones may still be closing. */
+  /** Number of the last generation that ended in a crash. Later ones may still be closing. */
   #crashedLife = -1;
   /** One connection for each running limiter, including those that are closing. */
   readonly #connections = new Set<ConnectedStore>();
@@ -117,13 +117,13 @@ export class SimulatedNode {
   /** Checks a request. A paused node does so when the pause ends. */
   ask(request: SimulatedRequest): void {
     this.#pending.add(request);
-    this.#run(this.life, () => this.#check(this.life, request));
+    this.#run(this.generation, () => this.#check(this.generation, request));
   }
 
   /** Stops the node at once. Its memory and its pending requests are lost. */
   crash(): void {
-    this.#crashedLife = this.life;
-    this.life += 1;
+    this.#crashedLife = this.generation;
+    this.generation += 1;
     this.#connections.clear();
     this.isDown = true;
     this.#transport?.close();
@@ -150,20 +150,20 @@ export class SimulatedNode {
     this.isDown = false;
     this.#limiter = this.#start();
     if (this.#transport === undefined) return;
-    const life = this.life;
+    const generation = this.generation;
     this.isReady = false;
     void this.#limiter.ping().then(() => {
-      if (life === this.life) this.isReady = true;
+      if (generation === this.generation) this.isReady = true;
     });
   }
 
   /** Replaces the limiter with a new one and closes the old one gracefully. */
   redeploy(): void {
-    this.#run(this.life, () => {
+    this.#run(this.generation, () => {
       if (this.isDown) return;
       const connection = this.#connection;
       void this.#limiter.close().then(() => this.#connections.delete(connection!));
-      this.life += 1;
+      this.generation += 1;
       this.restart();
     });
   }
@@ -171,7 +171,7 @@ export class SimulatedNode {
   /** Applies the same policy again, as after a configuration change. */
   reload(): void {
     const { options } = this.#options.configuration;
-    this.#run(this.life, () => this.#limiter.setPolicy(POLICY, options));
+    this.#run(this.generation, () => this.#limiter.setPolicy(POLICY, options));
   }
 
   /** Makes a call that is no part of the traffic, if the node is ready. */
@@ -197,14 +197,14 @@ export class SimulatedNode {
     this.#skewUs += stepUs;
   }
 
-  #check(life: number, request: SimulatedRequest): void {
+  #check(generation: number, request: SimulatedRequest): void {
     const { store, backend, witness } = this.#options;
     const connection = this.#connection;
     const asked = toCheckRequest(request);
     const parts = this.#buildParts(request);
     const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
-      witness.answered({ request, decision, node: this, life, parts, endUs, decidedUs });
+      witness.answered({ request, decision, node: this, generation, parts, endUs, decidedUs });
     };
     this.#answer = undefined;
     const answer = backend
@@ -217,9 +217,9 @@ export class SimulatedNode {
     }
     this.isUnsettled = true;
     void answer.then((decision) => {
-      if (life <= this.#crashedLife) return;
+      if (generation <= this.#crashedLife) return;
       const withLimiter = (use: (limiter: Limiter) => void) =>
-        this.#run(life, () => use(this.#limiter));
+        this.#run(generation, () => use(this.#limiter));
       const endUs = decision.allowed
         ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
         : undefined;
@@ -239,18 +239,18 @@ export class SimulatedNode {
     });
   }
 
-  #run(life: number, callback: () => void): void {
-    if (life <= this.#crashedLife) return;
+  #run(generation: number, callback: () => void): void {
+    if (generation <= this.#crashedLife) return;
     if (this.#paused === undefined) callback();
-    else this.#paused.push(() => this.#run(life, callback));
+    else this.#paused.push(() => this.#run(generation, callback));
   }
 
   #start(): Limiter {
     const { index, sharing, region, configuration, store, random, file } = this.#options;
     const { options: policy, coordination } = configuration;
     const { time } = store;
-    const life = this.life;
-    const run = (callback: () => void) => this.#run(life, callback);
+    const generation = this.generation;
+    const run = (callback: () => void) => this.#run(generation, callback);
     const loop = createLoop(time, run);
     const isShared = coordination === "central" || coordination === "hybrid";
     this.#connection = isShared ? connect(store, index, run) : undefined;

@@ -16,7 +16,7 @@ import type { Decision, Source } from "../../../tidegate/src/decisions/decision.
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
-import { findExcess } from "../../src/checks/limit-account.ts";
+import { findExcess } from "../../src/checks/usage-counters.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
 /** The beginning of a minute, and of a day. */
@@ -182,7 +182,7 @@ function judge(
   const subject = { scenario: checked, configuration, startUs: START_US };
   const checkers = new Checkers(subject, time, { units: () => NOTHING, isWithin: () => false });
   const nodes = [0, 1].map((index) => {
-    const plain = { index, life: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
+    const plain = { index, generation: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
     const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
     const silent = { gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
     return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;
@@ -192,7 +192,7 @@ function judge(
     // Denials are of one unit.
     const units = Math.max(cost, 1);
     checkers.answered({
-      life: 0,
+      generation: 0,
       request: {
         atUs: 5_000,
         stream: 0,

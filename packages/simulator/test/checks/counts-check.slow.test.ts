@@ -7,7 +7,7 @@ import { SEED } from "tidegate-test-support/seed";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { checkCounts } from "../../src/checks/counts-check.ts";
-import type { Allowed } from "../../src/checks/judge.ts";
+import type { AllowedPart } from "../../src/checks/judge.ts";
 import { readScenario } from "../../src/files/read-scenario.ts";
 import { loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
@@ -68,7 +68,7 @@ test("a crash excuses the last units of the crashed node, and no others", () => 
     [0, 499],
     [0, 1_001],
   ].map(([node, trueUs]) => {
-    const allowed = { node, key: "k", cost: 1, trueUs } as Allowed;
+    const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;
     return checkCounts(subject, [allowed], [unaware], { crashes, operatedKeys: [] })?.held;
   });
   assert.deepEqual(areHeld, [true, false, false, false]);

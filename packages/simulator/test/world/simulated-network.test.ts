@@ -94,11 +94,11 @@ for (const [lost, blocked] of [
     };
     network.partitions.add(partition);
     assert.deepEqual(await missing(), blocked);
-    const isCut = (node: number, direction: "questions" | "answers") => {
+    const isCut = (node: number, direction: "request" | "response") => {
       return network.travelUs(node, direction) === undefined;
     };
-    assert.deepEqual([isCut(0, "questions"), isCut(2, "questions")], [lost !== "back", false]);
-    assert.deepEqual([isCut(0, "answers"), isCut(3, "answers")], [lost !== "forward", false]);
+    assert.deepEqual([isCut(0, "request"), isCut(2, "request")], [lost !== "back", false]);
+    assert.deepEqual([isCut(0, "response"), isCut(3, "response")], [lost !== "forward", false]);
     network.partitions.delete(partition);
     assert.deepEqual(await missing(), []);
   });
@@ -112,8 +112,8 @@ test("latency is higher between regions, and to the store in the first region", 
   await time.runUntil(SECOND_US);
   assert.equal(nodes[1]!.received[0]!.atUs, 1_000);
   assert.equal(nodes[2]!.received[0]!.atUs, 80_000);
-  assert.equal(network.travelUs(1, "questions"), 1_000);
-  assert.equal(network.travelUs(2, "questions"), 80_000);
+  assert.equal(network.travelUs(1, "request"), 1_000);
+  assert.equal(network.travelUs(2, "request"), 80_000);
 });
 
 test("messages to closed or unknown nodes are lost", async () => {

@@ -1,10 +1,10 @@
-// The subject of all checks: one configuration in a scenario.
+// The setup of all checks: one configuration in a scenario.
 
 import type { CheckedConfiguration } from "../scenario/configurations.ts";
 import type { CheckedScenario } from "../scenario/scenario.ts";
 
 /** A configuration in a scenario. `startUs` is the start of the traffic. */
-export interface Subject {
+export interface RunSetup {
   readonly scenario: CheckedScenario;
   readonly configuration: CheckedConfiguration;
   readonly startUs: number;
