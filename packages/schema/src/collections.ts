@@ -44,8 +44,8 @@ export function optional<S extends Schema>(
   notes?: Notes,
 ): v.ExactOptionalSchema<S, undefined>;
 export function optional(schema: Schema, notes: Notes & { readonly default?: unknown } = {}) {
-  const { default: standard, ...rest } = notes;
-  return v.pipe(v.exactOptional(schema, standard), v.metadata(rest)) as Schema;
+  const { default: defaultValue, ...rest } = notes;
+  return v.pipe(v.exactOptional(schema, defaultValue), v.metadata(rest)) as Schema;
 }
 
 /** A required entry with its description. */
@@ -56,7 +56,8 @@ export function described<S extends Schema>(schema: S, description: string): S {
 /** Returns the notes of an entry, and the keywords of its value. */
 export function notesOf(schema: Schema): Notes & Readonly<Record<string, unknown>> {
   const { wrapped } = schema as { wrapped?: Schema };
-  return { ...(wrapped && notesOf(wrapped)), ...v.getMetadata(schema) };
+  const inherited = wrapped ? notesOf(wrapped) : {};
+  return { ...inherited, ...v.getMetadata(schema) };
 }
 
 /**
@@ -71,30 +72,40 @@ export function section<E extends Entries>(entries: E, example: string): Section
     for (const key of Object.keys(given)) {
       if (!known.includes(key)) report({ ...unknownKey([key], known, "key"), atKey: true });
     }
+
     const output: Record<string, unknown> = {};
     let isValid = true;
     for (const [key, entry] of Object.entries(entries)) {
       const value = readEntry(entry, key, given[key], report);
       if (value !== undefined) output[key] = value;
-      else isValid &&= entry.type === "exact_optional";
+      else if (!isOptional(entry)) isValid = false;
     }
     return isValid ? (output as SectionOf<E>) : undefined;
   });
 }
 
+function isOptional(entry: Schema): boolean {
+  return entry.type === "exact_optional";
+}
+
+/** An optional entry that is absent or invalid gets its default. */
 function readEntry(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
+  if (input === undefined && !isOptional(entry)) return reportMissing(entry, key, report);
+
   const value = input === undefined ? undefined : parsePart(entry, input, report, [key]);
-  if (value !== undefined) return value;
-  if (entry.type === "exact_optional") {
-    const standard: unknown = v.getDefault(entry);
-    return standard === undefined ? undefined : parse(entry, standard).value;
-  }
-  if (input !== undefined) return undefined;
-  const missing = parse(entry, undefined);
-  const expected = missing.problems[0]?.expected ?? "a value";
+  if (value !== undefined || !isOptional(entry)) return value;
+
+  const defaultValue: unknown = v.getDefault(entry);
+  return defaultValue === undefined ? undefined : parse(entry, defaultValue).value;
+}
+
+/** Returns undefined, unless the schema has a stand-in for invalid values. */
+function reportMissing(entry: Schema, key: string, report: ReportProblem): unknown {
+  // The schema's complaint about `undefined` describes the values that it expects.
+  const { value, problems } = parse(entry, undefined);
+  const expected = problems[0]?.expected ?? "a value";
   report({ path: [key], wrong: `is missing: write ${expected}`, atKey: true });
-  // Undefined, unless the schema has a stand-in for invalid values.
-  return missing.value;
+  return value;
 }
 
 /** One of several sections, chosen by the value of `key`. Each section must have that key itself. */
@@ -104,17 +115,20 @@ export function variant<S extends Schema & { readonly entries: Entries }>(
   example: string,
 ): Schema<OutputOf<S>> {
   const all = Object.values(sections);
-  const anyKeys = all.flatMap(({ entries }) => Object.keys(entries));
-  const others = Object.fromEntries(anyKeys.map((name) => [name, optional(v.unknown())]));
-  const unknown = section({ ...others, [key]: word(Object.keys(sections)) }, example);
+  const byName = new Map<unknown, Schema>(Object.entries(sections));
+
+  // If no section is chosen, this one reports the wrong name, and the keys that none of the sections has.
+  const allKeys = all.flatMap(({ entries }) => Object.keys(entries));
+  const anyEntries = Object.fromEntries(allKeys.map((name) => [name, optional(v.unknown())]));
+  const fallback = section({ ...anyEntries, [key]: word(Object.keys(sections)) }, example);
+
   return withRun(v.variant(key, all as never), (input, report) => {
     const name = (input as Record<string, unknown> | null | undefined)?.[key];
-    const isKnown = typeof name === "string" && Object.hasOwn(sections, name);
-    return parsePart<unknown>(isKnown ? sections[name]! : unknown, input, report) as never;
+    return parsePart<unknown>(byName.get(name) ?? fallback, input, report) as never;
   });
 }
 
-/** A map from names that the user chooses to values of one schema. */
+/** A map from names that the user chooses to values of one schema. Invalid members are reported and left out. */
 export function named<T>(
   name: Schema<string>,
   member: Schema<T>,
@@ -124,14 +138,17 @@ export function named<T>(
   const shape = v.record({ ...name, type: "string" } as v.GenericSchema<string>, member);
   return withRun(shape, (input, report) => {
     const given = readMap(input, example, report);
-    const members = Object.entries(given ?? {}).flatMap(([key, value]) => {
-      const valid = parsePart(name, key, ({ expected }) =>
+    if (given === undefined) return undefined;
+
+    const members: [string, T][] = [];
+    for (const [key, value] of Object.entries(given)) {
+      const validName = parsePart(name, key, ({ expected }) =>
         report({ path: [key], wrong: `has an invalid name: write ${expected}`, atKey: true }),
       );
       const output = parsePart(member, value ?? null, report, [key]);
-      return valid === undefined || output === undefined ? [] : [[key, output] as const];
-    });
-    return given && Object.fromEntries(members);
+      if (validName !== undefined && output !== undefined) members.push([key, output]);
+    }
+    return Object.fromEntries(members);
   });
 }
 
@@ -143,7 +160,7 @@ function readMap(input: unknown, example: string, report: ReportProblem) {
 }
 
 /**
- * A list, with `min` to `max` items.
+ * A list, with `min` to `max` items. One invalid item makes the whole list invalid.
  * @param expected for messages, such as "a list of 1 to 8 limits".
  */
 export function list<T>(
@@ -151,25 +168,21 @@ export function list<T>(
   expected: string,
   { min = 0, max = Number.POSITIVE_INFINITY } = {},
 ): Schema<readonly T[]> {
-  const bounds = {
-    ...(min > 0 && { minItems: min }),
-    ...(max < Infinity && { maxItems: max }),
-  };
-  return withRun(
-    v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })),
-    (input, report) => {
-      const items = input === null ? [] : input;
-      if (!Array.isArray(items) || items.length < min || items.length > max) {
-        const got = Array.isArray(items) ? `${items.length} of them` : describeKind(input);
-        report({ path: [], expected, got });
-        return undefined;
-      }
-      const output = Array.from(items, (element, index) =>
-        parsePart(item, element, report, [index]),
-      );
-      return output.includes(undefined) ? undefined : (output as T[]);
-    },
-  );
+  const keywords: Record<string, unknown> = { type: "array" };
+  if (min > 0) keywords.minItems = min;
+  if (Number.isFinite(max)) keywords.maxItems = max;
+
+  return withRun(v.pipe(v.array(item), v.metadata(keywords)), (input, report) => {
+    const items = input === null ? [] : input;
+    if (!Array.isArray(items) || items.length < min || items.length > max) {
+      const got = Array.isArray(items) ? `${items.length} of them` : describeKind(input);
+      report({ path: [], expected, got });
+      return undefined;
+    }
+
+    const output = Array.from(items, (element, index) => parsePart(item, element, report, [index]));
+    return output.every((element) => element !== undefined) ? output : undefined;
+  });
 }
 
 /** One value, or a list. The result is always a list. */

@@ -15,7 +15,7 @@ import { type Check, checked, checkedText, withUnit, word } from "./values.ts";
 export const LIMIT_EXAMPLE = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 const EXPECTED = `a list of 1 to ${MAX_LIMITS} limits such as [${LIMIT_EXAMPLE}]`;
 
-/** Returns a check that returns the value as it is written, and not as the library reads it. */
+/** Wraps a check of the library, so that a valid value stays as it is written: "1m" does not become 60,000. */
 export function asWritten<T>(read: Check<unknown>): Check<T> {
   return (field, value) => {
     read(field, value);
@@ -42,17 +42,20 @@ function buildOptionSchema({ kind, read, choices, min, max, example }: Algorithm
   }
 }
 
-const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => {
-  const entries = Object.entries<AlgorithmOption>(options).map(([key, option]) => {
+function buildAlgorithmSection(name: string, options: Readonly<Record<string, AlgorithmOption>>) {
+  const entries: Record<string, Schema> = { algorithm: word([name]) };
+  for (const [key, option] of Object.entries(options)) {
     const { required, description } = option;
     const schema = buildOptionSchema(option);
-    return [key, required ? described(schema, description) : optional(schema, { description })];
-  });
-  return [
-    name,
-    section({ algorithm: word([name]), ...Object.fromEntries(entries) }, LIMIT_EXAMPLE),
-  ];
-});
+    entries[key] = required ? described(schema, description) : optional(schema, { description });
+  }
+  return section(entries, LIMIT_EXAMPLE);
+}
+
+const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => [
+  name,
+  buildAlgorithmSection(name, options),
+]);
 
 /** One limit as it is written. The result is a list, because a burst becomes two token buckets. */
 export const limit: Schema<readonly Limit[]> = convert(
@@ -66,6 +69,7 @@ export const limits: Schema<readonly Limit[]> = convert(
   (lists, report) => {
     const all = lists.flat();
     if (all.length <= MAX_LIMITS) return all;
+
     const got = `${all.length} of them, because a burst counts as two`;
     report({ path: [], expected: EXPECTED, got });
     return undefined;

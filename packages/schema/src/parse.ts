@@ -1,4 +1,6 @@
-// Runs a schema, and returns all its problems as data. Each problem travels inside an issue of valibot.
+// Runs a schema, and returns all its problems as data. Schemas are those of valibot, so that their types and their JSON
+// Schema follow from them. But valibot's own checks stop at the first unknown key, skip keys such as "constructor", and
+// return nothing if anything is invalid. So `withRun` replaces them, and passes our problems inside valibot's issues.
 
 import { TidegateError } from "tidegate";
 import { type FieldProblem, redactText, show } from "tidegate/internal/options";
@@ -39,32 +41,46 @@ export interface Parsed<T> {
 /** Checks and converts `data`. It never throws for wrong data. */
 export function parse<S extends Schema>(schema: S, data: unknown): Parsed<OutputOf<S>> {
   const { typed, output, issues = [] } = v.safeParse(schema, data);
-  const problems = issues.map((issue) => {
-    const { problem } = issue as { problem?: SchemaProblem };
-    const path = issue.path?.map(({ key }) => key as string | number) ?? [];
-    return below(
-      path,
-      problem ?? { path: [], expected: `${issue.expected}`, got: show(issue.input) },
-    );
-  });
-  return { value: typed ? output : undefined, problems };
+  return { value: typed ? output : undefined, problems: issues.map(toProblem) };
 }
 
-/** Returns the problem as one of the value at `path`. */
+/** An issue from `withRun` carries its problem. Those of valibot's own schemas are translated. */
+function toProblem(issue: v.GenericIssue & { readonly problem?: SchemaProblem }): SchemaProblem {
+  const path = issue.path?.map(({ key }) => key as string | number) ?? [];
+  const problem = issue.problem ?? {
+    path: [],
+    expected: `${issue.expected}`,
+    got: show(issue.input),
+  };
+  return below(path, problem);
+}
+
+/** Puts `path` in front of the paths in a problem. */
 export function below(path: Path, problem: SchemaProblem): SchemaProblem {
-  const repeats = problem.repeats && { repeats: [...path, ...problem.repeats] };
-  return { ...problem, path: [...path, ...problem.path], ...repeats };
+  const moved = { ...problem, path: [...path, ...problem.path] };
+  return problem.repeats ? { ...moved, repeats: [...path, ...problem.repeats] } : moved;
 }
 
 /** Returns a test of whether the value at a path is invalid, or is inside an invalid one, or contains one. */
 export function wrongPaths(problems: readonly SchemaProblem[]): (path: Path) => boolean {
-  const paths = problems.flatMap((problem) =>
-    problem.unknown || problem.isValidInCode ? [] : [problem.path],
-  );
-  const startsOf = (path: Path) => ["", ...path.map((_, at) => path.slice(0, at + 1).join("\0"))];
-  const ends = new Set(paths.map((path) => path.join("\0")));
-  const starts = new Set(paths.flatMap(startsOf));
-  return (path) => starts.has(path.join("\0")) || startsOf(path).some((start) => ends.has(start));
+  // An unknown key and a duration without a unit leave the parsed value usable.
+  const paths = problems
+    .filter(({ unknown, isValidInCode }) => !unknown && !isValidInCode)
+    .map(({ path }) => path);
+  const invalid = new Set(paths.map(idOf));
+  const containingInvalid = new Set(paths.flatMap(listPrefixIds));
+
+  return (path) =>
+    containingInvalid.has(idOf(path)) || listPrefixIds(path).some((id) => invalid.has(id));
+}
+
+function idOf(path: Path): string {
+  return path.join("\0");
+}
+
+/** Includes the empty path, and the path itself. */
+function listPrefixIds(path: Path): string[] {
+  return Array.from({ length: path.length + 1 }, (_, length) => idOf(path.slice(0, length)));
 }
 
 /** Runs a check of the library. If it rejects, reports its problem without passwords, and returns undefined. */
@@ -80,14 +96,14 @@ export function attempt<T>(check: () => T, report: ReportProblem): T | undefined
 }
 
 /**
- * Returns a schema with the JSON Schema of `shape`, which checks values with `run`. Valibot's own schemas stop at the
- * first unknown key, skip keys such as "constructor", and keep no valid part.
+ * Returns a schema that has the JSON Schema of `shape`, but checks values with `run`.
  * @param run returns undefined if the value is invalid.
  */
 export function withRun<S extends Schema>(
   shape: v.GenericSchema,
   run: (input: unknown, report: ReportProblem) => OutputOf<S> | undefined,
 ): S {
+  // "~run" is the method by which valibot runs a schema. `typed` tells it whether the value is usable.
   const runOn = (dataset: v.UnknownDataset) => {
     const issues: object[] = [];
     const value = run(dataset.value, (problem) => issues.push({ kind: "schema", problem }));
@@ -125,12 +141,16 @@ export function convert<S extends Schema, T>(
     const { value, problems } = parse(schema, input);
     for (const problem of problems) report(problem);
     if (value === undefined) return undefined;
+
     const isWrong = wrongPaths(problems);
-    return change(value, (problem) => isWrong(problem.path) || report(problem), isWrong);
+    const reportIfNew: ReportProblem = (problem) => {
+      if (!isWrong(problem.path)) report(problem);
+    };
+    return change(value, reportIfNew, isWrong);
   });
 }
 
-/** Adds a check across the parts of a value. It runs as a conversion does. */
+/** Adds a check across the parts of a value. Like `convert`, it also runs if only some of them are valid. */
 export function refine<S extends Schema>(
   schema: S,
   check: (value: OutputOf<S>, report: ReportProblem, isWrong: (path: Path) => boolean) => void,

@@ -22,37 +22,46 @@ import {
 } from "tidegate/internal/options";
 import { described, list, named, optional, section } from "./collections.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
-import { attempt, type ReportProblem, refine, type Schema } from "./parse.ts";
+import {
+  attempt,
+  type Path,
+  type ReportProblem,
+  refine,
+  type Schema,
+  type SchemaProblem,
+} from "./parse.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
-const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
+// The library checks only whole policies. To check one option, it is put into a policy with this name and these limits.
+const PROBE_NAME = "p";
+const PROBE_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
+
+// The library's problems have paths such as ["policies", name, "overrides", index, "key"].
+const POLICY_PATH_LENGTH = 2;
+const OVERRIDE_PATH_LENGTH = 4;
+
 const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
 
 /** Returns the library's check of one option of a policy. */
-function option<Name extends keyof PolicyOptions>(name: Name) {
+function checkOption<Name extends keyof PolicyOptions>(name: Name) {
   return asWritten<NonNullable<PolicyOptions[Name]>>((_, value) =>
-    createPolicy("p", { limits: SOME_LIMITS, [name]: value }),
+    createPolicy(PROBE_NAME, { limits: PROBE_LIMITS, [name]: value }),
   );
-}
-
-/** Reports problems of the library without the start of their paths, such as `policies.p`. */
-function without(
-  keys: number,
-  report: ReportProblem,
-  start: readonly (string | number)[] = [],
-): ReportProblem {
-  return (problem) => report({ ...problem, path: [...start, ...problem.path.slice(keys)] });
 }
 
 /** The library also accepts milliseconds since the epoch. Nobody can read those in a file. */
 function validateUntil(field: string, until: unknown): string {
-  let isValid = typeof until === "string";
-  attempt(
-    () => validateOverride([], { key: "*", blocked: true, until: until as string }),
-    () => (isValid = false),
-  );
-  if (isValid) return until as string;
+  if (typeof until === "string" && isValidUntil(until)) return until;
   throw optionError(field, 'a time with its offset, such as "2027-01-31T12:00:00Z"', until);
+}
+
+function isValidUntil(until: string): boolean {
+  const problems: SchemaProblem[] = [];
+  attempt(
+    () => validateOverride([], { key: "*", blocked: true, until }),
+    (problem) => problems.push(problem),
+  );
+  return problems.length === 0;
 }
 
 export const overrideEntries = {
@@ -95,6 +104,7 @@ const overrides = refine(
   (all, report) => {
     const indexes = new Map<string, number>();
     for (const [index, { key }] of all.entries()) {
+      // Two spellings of one IP range are the same key.
       const first = indexes.get(canonicalKey(key));
       const wrong = `${show(key)} is written twice`;
       if (first === undefined) indexes.set(canonicalKey(key), index);
@@ -143,11 +153,11 @@ export const policyEntries = {
       "`true`: the policy [decides and reports, but never denies](policies.md#limits-that-warn)",
     otherwise: "`false`",
   }),
-  blockFor: optional(withUnit(option("blockFor")), {
+  blockFor: optional(withUnit(checkOption("blockFor")), {
     description:
       "with `local` and `central`: [how long a denial blocks a key](policies.md#blocks-after-a-denial), such as `15m`",
   }),
-  idTtl: optional(withUnit(option("idTtl")), {
+  idTtl: optional(withUnit(checkOption("idTtl")), {
     description:
       "how long the `id` of a request is stored, so that a repetition is charged only once: `1ms` to `1d`",
     otherwise: "`1m`",
@@ -155,7 +165,7 @@ export const policyEntries = {
   overrides: optional(overrides, {
     description: "[other limits for some keys](policies.md), no limits, or a block",
   }),
-  timeout: optional(withUnit(option("timeout")), {
+  timeout: optional(withUnit(checkOption("timeout")), {
     description: "[how long a check waits for the store](failures.md): `1ms` to `1s`",
     otherwise: "`50ms`, or `500ms` with `hybrid`; for Envoy, [80 % of its timeout](gateways.md)",
   }),
@@ -165,7 +175,7 @@ export const policyEntries = {
     otherwise: "`allow`",
   }),
   maxOvershoot: optional(
-    checked(option("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),
+    checked(checkOption("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),
     {
       description:
         "with `hybrid` or `gossip`: [part of a limit](coordination.md) that nodes allow on credit, beyond the limit: " +
@@ -173,12 +183,15 @@ export const policyEntries = {
       otherwise: "`0.25`",
     },
   ),
-  minCredit: optional(checked(option("minCredit"), { type: "integer", minimum: 0, maximum: 1e9 }), {
-    description:
-      "with `maxOvershoot`: [smallest credit on each node](coordination.md#many-nodes-or-a-distant-redis), " +
-      "however many nodes there are",
-    otherwise: "`0`",
-  }),
+  minCredit: optional(
+    checked(checkOption("minCredit"), { type: "integer", minimum: 0, maximum: 1e9 }),
+    {
+      description:
+        "with `maxOvershoot`: [smallest credit on each node](coordination.md#many-nodes-or-a-distant-redis), " +
+        "however many nodes there are",
+      otherwise: "`0`",
+    },
+  ),
   partition: optional(word(PARTITIONS), {
     description:
       "with `gossip`: the limit of a node [while other nodes are unreachable](#gossip): `full` or `share`",
@@ -192,23 +205,40 @@ export const policyEntries = {
 
 /** Returns the schema of a policy with its overrides. `entries` may have more than `policyEntries`. */
 export function policyWith(entries: typeof policyEntries): Schema<PolicyOptions> {
-  return refine(
-    section(entries, `{ limits: [${LIMIT_EXAMPLE}] }`),
-    ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
-      const read = (list: OverrideOptions[], start?: readonly [string, number]) =>
-        attempt(
-          () => compileWithoutNode("p", { limits, plans, overrides: list }),
-          without(start ? 4 : 2, report, start),
-        );
-      if (read([]) === undefined || isWrong(["plans"])) return;
-      const valid = new Set<string>();
-      for (const [index, override] of overrides.entries()) {
-        const effect = effectText(override);
-        if (effect && !valid.has(effect) && read([override], ["overrides", index]))
-          valid.add(effect);
-      }
-    },
+  return refine(section(entries, `{ limits: [${LIMIT_EXAMPLE}] }`), checkLimitsAndOverrides);
+}
+
+/** The library stops at the first problem. To report all, this compiles the policy with one override at a time. */
+function checkLimitsAndOverrides(
+  { limits, plans = {}, overrides = [] }: PolicyOptions,
+  report: ReportProblem,
+  isWrong: (path: Path) => boolean,
+): void {
+  const compileWith = (chosen: OverrideOptions[]) =>
+    compileWithoutNode(PROBE_NAME, { limits, plans, overrides: chosen });
+
+  const withoutOverrides = attempt(
+    () => compileWith([]),
+    (problem) => report({ ...problem, path: problem.path.slice(POLICY_PATH_LENGTH) }),
   );
+  if (withoutOverrides === undefined || isWrong(["plans"])) return;
+
+  // Many overrides differ only in their key. One of them is enough to show that their effect is valid.
+  const validEffects = new Set<string>();
+  for (const [index, override] of overrides.entries()) {
+    const effect = effectText(override);
+    if (!effect || validEffects.has(effect)) continue;
+
+    const compiled = attempt(
+      () => compileWith([override]),
+      (problem) =>
+        report({
+          ...problem,
+          path: ["overrides", index, ...problem.path.slice(OVERRIDE_PATH_LENGTH)],
+        }),
+    );
+    if (compiled !== undefined) validEffects.add(effect);
+  }
 }
 
 /** A policy with its overrides. */
@@ -228,8 +258,12 @@ export function checkPolicy(
     () => compilePolicy(name, options, node),
     (problem) => {
       report(problem);
-      const { [problem.path[2] as "shadow"]: wrong, ...others } = options;
-      if (wrong !== undefined && "limits" in others) checkPolicy(name, others, node, report);
+
+      const wrongOption = problem.path[POLICY_PATH_LENGTH] as keyof PolicyOptions;
+      if (wrongOption === "limits" || options[wrongOption] === undefined) return;
+      const others = { ...options };
+      delete others[wrongOption];
+      checkPolicy(name, others, node, report);
     },
   );
 }

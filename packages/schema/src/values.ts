@@ -16,7 +16,10 @@ import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
 /** Returns the valid value, or throws a TidegateError with a `problem`. */
 export type Check<T> = (field: string, value: unknown) => T;
 
-/** Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They only describe a check. */
+/**
+ * Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They only describe a check, with two
+ * exceptions: a numeric `type` permits grouped digits, and our own `asWritten: true` keeps the spelling of a number.
+ */
 export type Keywords = Readonly<Record<string, unknown>>;
 
 /** A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". */
@@ -40,18 +43,27 @@ export function describeKind(input: unknown): string {
 
 /** Makes a schema of a check. Numbers may have grouped digits, such as 1_000, which YAML 1.2 reads as a string. */
 export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
-  const isNumber = keywords.type === "integer" || keywords.type === "number";
   return withRun(v.pipe(v.unknown(), v.metadata(keywords)), (input, report) => {
-    let value =
-      input instanceof Unquoted ? (keywords.asWritten ? input.source : input.value) : input;
-    if (isNumber && typeof value === "string" && GROUPED.test(value))
-      value = Number(value.replaceAll("_", ""));
-    const shown = typeof value === "object" && { got: describeKind(value) };
+    const value = readScalar(input, keywords);
     return attempt(
       () => check("value", value),
-      (problem) => report({ ...problem, ...shown, path: [] }),
+      (problem) => {
+        // The library would show the content of a map or a list, which may be long or secret.
+        const shown =
+          typeof value === "object" ? { ...problem, got: describeKind(value) } : problem;
+        report({ ...shown, path: [] });
+      },
     );
   });
+}
+
+/** Turns the spelling in a YAML file into the value that code would pass. */
+function readScalar(input: unknown, { type, asWritten }: Keywords): unknown {
+  if (input instanceof Unquoted) return asWritten ? input.source : input.value;
+
+  const expectsNumber = type === "integer" || type === "number";
+  const isGrouped = expectsNumber && typeof input === "string" && GROUPED.test(input);
+  return isGrouped ? Number(input.replaceAll("_", "")) : input;
 }
 
 /** A whole number in groups of three digits. */
@@ -65,7 +77,7 @@ export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema
 /** A string. A `pattern` must have no flags, because JSON Schema has none. */
 export function text(expected = "a string", pattern?: RegExp, keywords?: Keywords): Schema<string> {
   const check = (field: string, value: unknown) => {
-    if (typeof value === "string" && pattern?.test(value) !== false) return value;
+    if (typeof value === "string" && (pattern === undefined || pattern.test(value))) return value;
     throw optionError(field, expected, value);
   };
   return checkedText(check, { pattern: pattern?.source, ...keywords });
@@ -105,8 +117,9 @@ export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
   const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]", ...keywords });
   return withRun(schema, (input, report) => {
     const value = parsePart(schema, input, report);
-    if (value !== undefined && typeof input !== "string" && describeKind(input) !== "0")
-      report({ path: [], expected, got: describeKind(input), isValidInCode: true });
+    const got = describeKind(input);
+    const lacksUnit = value !== undefined && typeof input !== "string" && got !== "0";
+    if (lacksUnit) report({ path: [], expected, got, isValidInCode: true });
     return value;
   });
 }
@@ -118,28 +131,38 @@ export function duration(bounds?: DurationBounds): Schema<number> {
   );
 }
 
+// JSON Schema gets this pattern too, so its groups have no names: a number, and a unit.
 const SIZE = /^(\d{1,9}) ?(B|KiB|MiB)?$/;
 const SIZE_UNITS: Readonly<Record<string, number>> = { B: 1, KiB: 1_024, MiB: 1_048_576 };
 
 /** A size such as "256KiB", in bytes. `range` has the bounds in words: "from 1KiB to 4MiB". */
 export function size(min: number, max: number, range: string): Schema<number> {
   const check = (field: string, value: unknown) => {
-    const [, count, unit = "B"] = (typeof value !== "object" && SIZE.exec(String(value))) || [];
-    const bytes = Number(count) * SIZE_UNITS[unit]!;
-    if (bytes >= min && bytes <= max) return bytes;
+    const bytes = parseSize(value);
+    if (bytes !== undefined && bytes >= min && bytes <= max) return bytes;
     throw optionError(field, `a size ${range}`, value);
   };
   return checked(check, { type: ["string", "integer"], pattern: SIZE.source });
 }
 
+function parseSize(value: unknown): number | undefined {
+  const match = typeof value === "object" ? null : SIZE.exec(String(value));
+  if (match === null) return undefined;
+
+  const [, count, unit = "B"] = match;
+  return Number(count) * SIZE_UNITS[unit]!;
+}
+
 /** Marks a string as secret: its problems show only its length. `remedy` is for a placeholder in its place. */
 export function secret<T>(schema: Schema<T>, remedy = "write the value itself"): Schema<T> {
   return withRun(schema, (input, report) => {
-    if (hasPlaceholder(input)) return void report({ path: [], wrong: HAS_PLACEHOLDER, remedy });
+    if (hasPlaceholder(input)) {
+      report({ path: [], wrong: HAS_PLACEHOLDER, remedy });
+      return undefined;
+    }
+
     const written = input instanceof Unquoted ? input.source : input;
-    const got = typeof written === "string" ? `${written.length} characters` : undefined;
-    return parsePart(schema, input, (problem) =>
-      report({ ...problem, got: got ?? describeKind(input) }),
-    );
+    const got = typeof written === "string" ? `${written.length} characters` : describeKind(input);
+    return parsePart(schema, input, (problem) => report({ ...problem, got }));
   });
 }
