@@ -4,8 +4,9 @@ export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
 export { type LoadLog, loadLog } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
 export type { LogFields } from "./logs/choose-fields.ts";
+export type { Log } from "./logs/log-reader.ts";
 export { remarksOn } from "./logs/log-warnings.ts";
-export { type Log, streamLog } from "./logs/read-log.ts";
+export { streamLog } from "./logs/read-log.ts";
 export type {
   CheckResult,
   ConfigurationReport,

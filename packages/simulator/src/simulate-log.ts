@@ -3,17 +3,19 @@
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
 import { COORDINATIONS, compilePolicy, invalid, POLICY_OPTIONS } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
+import type { Log } from "./logs/log-reader.ts";
 import { describeLog } from "./logs/log-warnings.ts";
-import type { Log } from "./logs/read-log.ts";
 import { countDenials, replayExactly } from "./measure/replay-exactly.ts";
+import type { RunSetup } from "./measure/run-setup.ts";
 import { formatCount } from "./reports/format-counts.ts";
-import type { Report } from "./reports/report.ts";
+import type { ConfigurationReport, Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
 import { MAX_KEYS, MAX_REQUESTS, type ReplayedRequest } from "./scenario/replay.ts";
+import type { CheckedScenario } from "./scenario/scenario.ts";
 import { requireScenario, runNodes, runScenario, type SimulateOptions } from "./simulate.ts";
 
 /** @internal */
-export interface LogQuestion extends SimulateOptions {
+export interface SimulateLogOptions extends SimulateOptions {
   /** Name of the log. */
   readonly name: string;
   readonly policy: PolicyOptions;
@@ -31,101 +33,134 @@ export interface LogQuestion extends SimulateOptions {
 
 /** A smaller uncertainty of the denials gets no note. */
 const NOTABLE_SHARE = 0.02;
+const MAX_NAME_LENGTH = 100;
+
+/** The state that the steps of one replay share. */
+interface LogReplay {
+  readonly log: Log;
+  readonly options: SimulateLogOptions;
+  /** The policy without the settings that a log cannot answer. */
+  readonly policy: PolicyOptions;
+  /** The unit of the log's costs, if the limits have one. */
+  readonly unit: string | undefined;
+  /** Each step adds its remarks for the report. */
+  readonly notes: string[];
+}
 
 /**
  * Returns a report whose first configuration is one exact limiter.
  * @throws TidegateError INVALID_OPTION if the policy cannot be replayed.
  * @internal
  */
-export async function simulateLog(log: Log, question: LogQuestion): Promise<Report> {
-  const { nodes, sticky } = question;
+export async function simulateLog(log: Log, options: SimulateLogOptions): Promise<Report> {
+  const { nodes } = options;
   if (nodes) validateSize(log);
   const description = describeLog(log);
-  question.onStart(description);
+  options.onStart(description);
+
   const notes: string[] = [];
-  const policy = fitPolicy(question.policy, notes);
-  const unit = chooseUnit(policy.limits, question.cost, notes);
-  const buildScenario = createScenarioBuilder(log, question, unit);
-  // This scenario needs only the last request, which sets its duration.
-  const exact = buildScenario(1, { exact: optionsFor("local", policy) }, [
-    { atMs: log.durationMs, key: "last" },
-  ]);
-  const report = await runScenario(exact, question, async (setup) => {
-    const { report: result, deniedKeys } = await replayExactly(setup, log.requests);
-    if (!log.hasWholeSeconds || result.denied.requests === 0) return result;
-    const progress = (share: number) => question.onProgress?.("spread evenly", share);
-    const requests = await countDenials(
-      { ...setup, progress },
-      log.requestsOf(deniedKeys, "evenly"),
-    );
-    if (Math.abs(requests / result.denied.requests - 1) > NOTABLE_SHARE)
-      notes.push(
-        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
-          `${formatCount(requests, "request")} of these callers would be denied.`,
-      );
-    return result;
-  });
-  const compared = nodes ? listCoordinations(policy, question.coordinations, notes) : {};
-  const compare = () =>
-    runScenario(buildScenario(nodes!, compared, log.requests), question, (setup) =>
-      runNodes(setup, { hasChecks: false }),
-    );
-  const others = Object.keys(compared).length > 0 ? (await compare()).configurations : [];
-  if (others.length > 0)
-    notes.push(
-      `On ${formatCount(nodes!, "node")}, each ${sticky ? "caller stays on one" : "request goes to a random one"}.`,
-    );
-  if (others.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates))
-    notes.push(
-      "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
-    );
+  const policy = fitPolicy(options.policy, notes);
+  const unit = chooseUnit(policy.limits, options.cost, notes);
+  const replay = { log, options, policy, unit, notes };
+
+  const exact = await replayOnExactLimiter(replay);
+  const coordinated = nodes ? await replayOnNodes(replay, nodes) : [];
   return {
-    ...report,
+    ...exact,
     nodes: nodes ?? 1,
     log: description,
     notes,
-    configurations: [...report.configurations, ...others],
+    configurations: [...exact.configurations, ...coordinated],
   };
 }
 
-function createScenarioBuilder(
-  log: Log,
-  { name, sticky, seed = 1 }: LogQuestion,
-  unit: string | undefined,
-) {
-  return (
-    count: number,
-    configurations: Record<string, PolicyOptions>,
-    requests: Iterable<ReplayedRequest>,
-  ) => {
-    const stream = {
-      requests,
-      ...(log.start && { start: log.start }),
-      spread: sticky ? "by-key" : "random",
-    } as const;
-    const scenario = requireScenario({
-      name: `Replay of ${name.slice(-100)}`,
-      seed,
-      nodes: { count },
-      traffic: [stream],
-      configurations: Object.fromEntries(
-        Object.entries(configurations).map(([label, { blockFor, ...options }]) => [
-          label,
-          options as ConfigurationOptions,
-        ]),
-      ),
-    });
-    // Scenarios have neither blocks nor units for a replay, because their checks cannot judge those.
-    const completed = scenario.configurations.map((configuration) => ({
-      ...configuration,
-      options: configurations[configuration.name]!,
-      traffic: configuration.traffic.map((traffic) => ({
-        ...traffic,
-        cost: unit ? { [unit]: 1 } : 1,
-      })),
-    }));
-    return { ...scenario, configurations: completed };
-  };
+function replayOnExactLimiter(replay: LogReplay): Promise<Report> {
+  const { log, options, policy, notes } = replay;
+  // The requests are streamed from the log. The scenario needs only the last one, which sets its duration.
+  const scenario = buildScenario(replay, {
+    nodes: 1,
+    policies: { exact: optionsFor("local", policy) },
+    requests: [{ atMs: log.durationMs, key: "last" }],
+  });
+
+  return runScenario(scenario, options, async (setup) => {
+    const { report, deniedKeys } = await replayExactly(setup, log.requests);
+    if (!log.hasWholeSeconds || report.denied.requests === 0) return report;
+
+    // The true times within each second are unknown. Replay the other extreme too, to see whether they matter.
+    const evenSetup: RunSetup = {
+      ...setup,
+      progress: (share) => options.onProgress?.("spread evenly", share),
+    };
+    const evenDenials = await countDenials(evenSetup, log.requestsOf(deniedKeys, "evenly"));
+    if (Math.abs(evenDenials / report.denied.requests - 1) > NOTABLE_SHARE) {
+      notes.push(
+        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
+          `${formatCount(evenDenials, "request")} of these callers would be denied.`,
+      );
+    }
+    return report;
+  });
+}
+
+async function replayOnNodes(
+  replay: LogReplay,
+  nodes: number,
+): Promise<readonly ConfigurationReport[]> {
+  const { log, options, policy, notes } = replay;
+  const policies = listCoordinations(policy, options.coordinations, notes);
+  if (Object.keys(policies).length === 0) return [];
+
+  const scenario = buildScenario(replay, { nodes, policies, requests: log.requests });
+  const { configurations } = await runScenario(scenario, options, (setup) =>
+    runNodes(setup, { hasChecks: false }),
+  );
+
+  const routing = options.sticky ? "caller stays on one" : "request goes to a random one";
+  notes.push(`On ${formatCount(nodes, "node")}, each ${routing}.`);
+  if (configurations.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates)) {
+    notes.push(
+      "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
+    );
+  }
+  return configurations;
+}
+
+interface ScenarioContent {
+  readonly nodes: number;
+  /** By the name of their configuration. */
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly requests: Iterable<ReplayedRequest>;
+}
+
+/**
+ * A scenario permits neither `blockFor` nor a unit for recorded requests, because its checks cannot judge those. This
+ * replay has no checks. So the scenario is validated without them, and they are put in afterwards.
+ */
+function buildScenario(
+  { log, options, unit }: LogReplay,
+  { nodes, policies, requests }: ScenarioContent,
+): CheckedScenario {
+  const { name, sticky, seed = 1 } = options;
+  const stream = { requests, spread: sticky ? "by-key" : "random" } as const;
+  const withoutBlocks = Object.entries(policies).map(
+    ([label, { blockFor, ...policy }]) => [label, policy as ConfigurationOptions] as const,
+  );
+  const scenario = requireScenario({
+    name: `Replay of ${name.slice(-MAX_NAME_LENGTH)}`,
+    seed,
+    nodes: { count: nodes },
+    traffic: [log.start ? { ...stream, start: log.start } : stream],
+    configurations: Object.fromEntries(withoutBlocks),
+  });
+
+  const cost = unit ? { [unit]: 1 } : 1;
+  const configurations = scenario.configurations.map((configuration) => ({
+    ...configuration,
+    options: policies[configuration.name]!,
+    traffic: configuration.traffic.map((traffic) => ({ ...traffic, cost })),
+  }));
+  return { ...scenario, configurations };
 }
 
 /** A simulation of nodes keeps all requests in memory. */
@@ -144,54 +179,79 @@ function fitPolicy(
   notes: string[],
 ): PolicyOptions {
   if (regions) notes.push("The log is replayed against the whole limit, not the part of a region.");
-  if (policy.plans)
+  if (policy.plans) {
     notes.push("Callers have a plan only if an override of the file gives them one.");
-  if (policy.limits.some(({ algorithm }) => algorithm === "leaky-bucket"))
+  }
+  if (policy.limits.some(({ algorithm }) => algorithm === "leaky-bucket")) {
     notes.push(
       "A leaky bucket also delays requests. Those count as allowed, however long they wait.",
     );
-  let hasPermits = false;
-  const withoutPermits = (limits: readonly Limit[]) => {
-    const others = limits.filter(({ algorithm }) => algorithm !== "concurrency");
-    hasPermits ||= others.length < limits.length;
-    return others;
-  };
+  }
+
+  const { plans = {}, overrides = [] } = policy;
   const limits = withoutPermits(policy.limits);
-  const plans = Object.entries(policy.plans ?? {}).map(([plan, list]) => [
-    plan,
-    withoutPermits(list),
-  ]);
-  const overrides = (policy.overrides ?? []).flatMap((override) => {
-    if (override.limits === undefined) return override;
-    const own = withoutPermits(override.limits);
-    return own.length === 0 ? [] : { ...override, limits: own };
-  });
   const reason = "a replay lacks the duration of each request";
-  if (limits.length === 0)
+  if (limits.length === 0) {
     throw invalid({ path: ["limits"], wrong: "must have a rate limit", remark: reason });
-  if (hasPermits) notes.push(`Concurrency limits are left out, because ${reason}.`);
-  return { ...policy, limits, plans: Object.fromEntries(plans), overrides };
+  }
+
+  const allLists = [
+    policy.limits,
+    ...Object.values(plans),
+    ...overrides.map((override) => override.limits ?? []),
+  ];
+  if (allLists.flat().some(holdsPermits)) {
+    notes.push(`Concurrency limits are left out, because ${reason}.`);
+  }
+
+  return {
+    ...policy,
+    limits,
+    plans: Object.fromEntries(
+      Object.entries(plans).map(([plan, list]) => [plan, withoutPermits(list)]),
+    ),
+    overrides: overrides.flatMap((override) => {
+      if (override.limits === undefined) return override;
+      const rateLimits = withoutPermits(override.limits);
+      return rateLimits.length === 0 ? [] : { ...override, limits: rateLimits };
+    }),
+  };
+}
+
+function holdsPermits({ algorithm }: Limit): boolean {
+  return algorithm === "concurrency";
+}
+
+function withoutPermits(limits: readonly Limit[]): Limit[] {
+  return limits.filter((limit) => !holdsPermits(limit));
 }
 
 /** Returns the unit of the log's costs. Limits without a unit then count requests. */
 function chooseUnit(
   limits: readonly Limit[],
-  field: string | undefined,
+  costField: string | undefined,
   notes: string[],
 ): string | undefined {
   const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
-  const unit = field && (units.length === 1 ? units[0] : units.find((name) => name === field));
-  if (field && !unit && units.length > 0)
-    throw invalid({
-      path: ["--cost"],
-      expected: `a field that is named ${units.join(" or ")}`,
-      got: field,
-    });
-  const unknown = units.filter((name) => name !== unit);
-  if (unknown.length > 0)
+  let unit: string | undefined;
+  if (costField && units.length > 0) {
+    // If there are several units, the field must have the name of one.
+    unit = units.length === 1 ? units[0] : units.find((name) => name === costField);
+    if (unit === undefined) {
+      throw invalid({
+        path: ["--cost"],
+        expected: `a field that is named ${units.join(" or ")}`,
+        got: costField,
+      });
+    }
+  }
+
+  const withoutCosts = units.filter((name) => name !== unit);
+  if (withoutCosts.length > 0) {
     notes.push(
-      `The limits on ${unknown.join(" and ")} lack their true costs. Name that field of the log in --cost.`,
+      `The limits on ${withoutCosts.join(" and ")} lack their true costs. Name that field of the log in --cost.`,
     );
+  }
   return unit;
 }
 
@@ -204,20 +264,21 @@ function optionsFor(coordination: CoordinationName, policy: PolicyOptions): Poli
   return { ...Object.fromEntries(entries), limits: policy.limits, coordination };
 }
 
+/** Returns the policy for each coordination that supports it, and notes the others. */
 function listCoordinations(
   policy: PolicyOptions,
   coordinations: readonly CoordinationName[] = COORDINATIONS,
   notes: string[],
 ): Record<string, PolicyOptions> {
-  const list: Record<string, PolicyOptions> = {};
+  const policies: Record<string, PolicyOptions> = {};
   for (const coordination of coordinations) {
     const options = optionsFor(coordination, policy);
     try {
       compilePolicy("log", options, { coordination, region: "" });
-      list[coordination] = options;
+      policies[coordination] = options;
     } catch (error) {
       notes.push(`"${coordination}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
     }
   }
-  return list;
+  return policies;
 }

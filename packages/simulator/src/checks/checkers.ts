@@ -1,5 +1,5 @@
-// Runs the checks of a simulation. They compare its results with the guarantees of the coordination. The report has
-// their verdicts.
+// Runs the checks of a simulation, which compare its results with the guarantees of the coordination. A run calls
+// `watch` before the traffic, `answered` or `lost` for each request, and `verdicts` at the end.
 
 import type { Meter } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -7,6 +7,7 @@ import { formatCount } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { planOperator } from "../world/operator.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
+import { sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Totals } from "./bound-check.ts";
@@ -16,10 +17,13 @@ import { DenialsCheck } from "./denials-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 
 /** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
-const FORGETTING_US = 120_000_000;
-const FORGOTTEN_IN_ROUND = 50;
+const EVICTION_US = 120_000_000;
+const KEYS_EVICTED_PER_ROUND = 50;
+const SPARE_ROUNDS = 10;
 /** Gossip rounds, summed over all nodes, that are always quick enough to simulate. */
-const MAX_ROUNDS = 2_500;
+const AFFORDABLE_ROUNDS = 2_500;
+/** Waiting for the eviction may also take this many times the rounds of the traffic. */
+const AFFORDABLE_FACTOR = 5;
 
 export class Checkers {
   readonly #setup: RunSetup;
@@ -41,34 +45,49 @@ export class Checkers {
     this.#fairness = new FairnessCheck(setup);
   }
 
-  /** Call it after the faults are planned. */
+  /** Plans the checks of `churn`. Call it after planning the faults, so that each crash is recorded after it. */
   watch(nodes: readonly SimulatedNode[]): void {
     if (!this.#setup.scenario.churnUs) return;
     this.#crashes = watchCrashes(this.#setup, this.#time, nodes);
-    if (hasLastingCounts(this.#setup))
+    if (hasLastingCounts(this.#setup)) {
       this.#operatedKeys = planOperator(this.#setup, this.#time, nodes);
+    }
   }
 
-  answered(answer: DecidedRequest): void {
-    const { allowed, retryAfterMs } = answer.decision;
+  answered(decided: DecidedRequest): void {
+    const { allowed, retryAfterMs } = decided.decision;
     if (!allowed && retryAfterMs === 0) this.#denialsWithoutWait += 1;
-    this.#bound.answered(answer);
-    this.#denials.answered(answer, this.#time.nowUs);
-    this.#fairness.answered(answer);
+    this.#bound.answered(decided);
+    this.#denials.answered(decided, this.#time.nowUs);
+    this.#fairness.answered(decided);
   }
 
   lost(request: SimulatedRequest): void {
     this.#denials.lost(request, this.#time.nowUs);
   }
 
-  /** Time without traffic that must pass before `verdicts`, so that gossip can drop its keys. */
+  /**
+   * Time without traffic after which gossip must have dropped all keys: the longest window or refill, and the eviction.
+   * It is 0 without gossip, or if it would take too long to simulate.
+   */
   get idleUs(): number {
-    return this.#setup.configuration.gossip ? this.#forgettingUs() : 0;
+    const { scenario, configuration } = this.#setup;
+    if (configuration.gossip === undefined) return 0;
+
+    const intervalUs = 1_000 * configuration.gossip.intervalMs;
+    const windowUs = Math.max(...configuration.limits.map((limit) => limit.windowUs));
+    const keys = sum(scenario.traffic.map(({ keys, replay }) => (replay ?? keys).names.length));
+    const idleUs =
+      windowUs + EVICTION_US + (SPARE_ROUNDS + keys / KEYS_EVICTED_PER_ROUND) * intervalUs;
+
+    const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
+    // A replay skips most of its duration.
+    const trafficRounds = scenario.isReplay ? 0 : roundsIn(scenario.durationUs);
+    const maxRounds = Math.max(AFFORDABLE_ROUNDS, AFFORDABLE_FACTOR * trafficRounds);
+    return roundsIn(idleUs) > maxRounds ? 0 : idleUs;
   }
 
-  /**
-   * Returns the verdicts. Call it `idleUs` after the end of the traffic.
-   */
+  /** Call it `idleUs` after the end of the traffic. Checks that do not apply to the run have no verdict. */
   verdicts(nodes: readonly SimulatedNode[], totals: Totals): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
@@ -80,18 +99,19 @@ export class Checkers {
         operatedKeys: this.#operatedKeys,
       }),
       this.#fairness.verdict(),
-      this.#memory(up),
-      this.#answers(up),
+      this.#checkMemory(up),
+      this.#checkAnswers(up),
     ];
     return verdicts.filter((verdict) => verdict !== undefined);
   }
 
   /** Checks that idle nodes store no keys. */
-  #memory(up: readonly SimulatedNode[]): CheckResult | undefined {
+  #checkMemory(up: readonly SimulatedNode[]): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
+
     // A store keeps the key of a reservation for its whole ttl.
     const counted = this.#setup.scenario.backend ? "recentKeys" : "keys";
-    const keys = up.reduce((sum, node) => sum + (node.gossip()?.[counted] ?? 0), 0);
+    const keys = sum(up.map((node) => node.gossip()?.[counted] ?? 0));
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
     return {
       check: "memory",
@@ -100,35 +120,20 @@ export class Checkers {
     };
   }
 
-  /**
-   * Returns the time until gossip has dropped all keys: the longest window or refill, two minutes, and some rounds.
-   * Returns 0 if this would take too long to simulate.
-   */
-  #forgettingUs(): number {
-    const { scenario, configuration } = this.#setup;
-    const intervalUs = 1_000 * configuration.gossip!.intervalMs;
-    const fillUs = Math.max(...configuration.limits.map(({ windowUs }) => windowUs));
-    const keys = scenario.traffic.reduce((sum, { keys: { names }, replay }) => {
-      return sum + (replay?.names ?? names).length;
-    }, 0);
-    const idleUs = fillUs + FORGETTING_US + (10 + keys / FORGOTTEN_IN_ROUND) * intervalUs;
-    const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
-    // A replay skips most of its duration.
-    const max = Math.max(MAX_ROUNDS, scenario.isReplay ? 0 : 5 * roundsIn(scenario.durationUs));
-    return roundsIn(idleUs) > max ? 0 : idleUs;
-  }
-
   /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
-  #answers(up: readonly SimulatedNode[]): CheckResult {
-    const pending = up.reduce((sum, node) => sum + node.pending, 0);
-    const closing = up.reduce((sum, node) => sum + node.closing, 0);
+  #checkAnswers(up: readonly SimulatedNode[]): CheckResult {
+    const pending = sum(up.map((node) => node.pending));
+    const closing = sum(up.map((node) => node.closing));
     const denials = this.#denialsWithoutWait;
-    const detail = [
-      `${formatCount(pending, "request")} without an answer at the end`,
-      ...(denials === 0 ? [] : [`${formatCount(denials, "denial")} without a time to retry`]),
-      ...(closing === 0 ? [] : [`${formatCount(closing, "limiter")} still closing`]),
-    ];
-    return { check: "answers", held: pending + denials + closing === 0, detail: detail.join(", ") };
+
+    const findings = [`${formatCount(pending, "request")} without an answer at the end`];
+    if (denials > 0) findings.push(`${formatCount(denials, "denial")} without a time to retry`);
+    if (closing > 0) findings.push(`${formatCount(closing, "limiter")} still closing`);
+    return {
+      check: "answers",
+      held: pending + denials + closing === 0,
+      detail: findings.join(", "),
+    };
   }
 
   /** Whether a node is neither down nor paused at the end of the traffic. */

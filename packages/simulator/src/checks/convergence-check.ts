@@ -1,6 +1,7 @@
-// The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal.
-// Before that, the counts spread, the nodes repay the bucket of the other side, and rule 4 corrects their levels.
-// The refill that both sides have spent is not repaid.
+// The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal
+// limiter. The measurement waits for three things: the counts spread to all nodes, the nodes repay the bucket that the
+// other side has spent, and thinning corrects their levels. Thinning is the denial of a share of the requests of a key
+// that is over its limit. The refill that both sides have spent is not repaid.
 
 import type { Units } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -9,9 +10,12 @@ import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { overLimitUs, roundUs, spreadUs } from "./gossip-spans.ts";
 
-/** Rule 4 spreads the remaining units over one span, so they fall exponentially: to a twentieth in three spans. */
+/** Thinning spreads the remaining units over one span, so they fall exponentially: to a twentieth in three spans. */
 const DRAIN_SPANS = 3;
 const MEASURED_ROUNDS = 10;
+const MIN_MEASURED_US = 2_000_000;
+/** With less demand than this, relative to the ideal, the limits hardly matter. */
+const MIN_LOAD = 1.2;
 /** Largest relative difference from the ideal. */
 const TOLERANCE = 0.02;
 /** Fewer units are not checked: the result would be mostly chance. */
@@ -31,40 +35,46 @@ interface RecoverySpan {
 export class ConvergenceCheck {
   readonly #spans: readonly RecoverySpan[];
 
-  /** @param count returns the units requested and allowed so far. */
-  constructor(setup: RunSetup, time: VirtualTime, count: () => Units) {
+  /** @param readUnits returns the units requested and allowed so far. */
+  constructor(setup: RunSetup, time: VirtualTime, readUnits: () => Units) {
     this.#spans = findRecoverySpans(setup);
     for (const span of this.#spans) {
       time.at(setup.startUs + span.fromUs, () => {
-        span.before = count();
+        span.before = readUnits();
       });
       time.at(setup.startUs + span.untilUs, () => {
-        span.after = count();
+        span.after = readUnits();
       });
     }
   }
 
   /** Returns undefined if there was no partition, too little traffic after it, or no guarantee for these limits. */
   verdict(): CheckResult | undefined {
-    let verdict: CheckResult | undefined;
-    for (const { before, after, fault, fromUs, untilUs } of this.#spans) {
-      if (before === undefined || after === undefined) continue;
-      const ideal = after.idealUnits - before.idealUnits;
-      const allowed = after.allowedUnits - before.allowedUnits;
-      const isOver = after.units - before.units > 1.2 * ideal;
-      if (ideal < MIN_UNITS || !isOver) continue;
-      const ratio = allowed / ideal;
-      const held = Math.abs(ratio - 1) <= TOLERANCE;
-      const when =
-        `${formatSeconds(fromUs)} s to ${formatSeconds(untilUs)} s, ` +
-        `after the partition ended at ${formatSeconds(fault.untilUs)} s`;
-      const detail = `allowed ${ratio.toFixed(4)} of the ideal from ${when}`;
-      const found: CheckResult = { check: "convergence", held, detail };
-      if (!held) return { ...found, atMs: fromUs / 1_000 };
-      verdict ??= found;
-    }
-    return verdict;
+    const verdicts = this.#spans.flatMap((span) => judgeSpan(span) ?? []);
+    return verdicts.find(({ held }) => !held) ?? verdicts[0];
   }
+}
+
+function judgeSpan({
+  before,
+  after,
+  fault,
+  fromUs,
+  untilUs,
+}: RecoverySpan): CheckResult | undefined {
+  if (before === undefined || after === undefined) return undefined;
+
+  const requested = after.units - before.units;
+  const allowed = after.allowedUnits - before.allowedUnits;
+  const ideal = after.idealUnits - before.idealUnits;
+  if (ideal < MIN_UNITS || requested <= MIN_LOAD * ideal) return undefined;
+
+  const ratio = allowed / ideal;
+  const detail =
+    `allowed ${ratio.toFixed(4)} of the ideal from ${formatSeconds(fromUs)} s to ${formatSeconds(untilUs)} s, ` +
+    `after the partition ended at ${formatSeconds(fault.untilUs)} s`;
+  if (Math.abs(ratio - 1) <= TOLERANCE) return { check: "convergence", held: true, detail };
+  return { check: "convergence", held: false, detail, atMs: fromUs / 1_000 };
 }
 
 /** Returns the times after partitions that have no other faults. */
@@ -72,20 +82,23 @@ function findRecoverySpans(setup: RunSetup): RecoverySpan[] {
   const { scenario, configuration } = setup;
   const { gossip, limits, policy } = configuration;
   if (gossip === undefined || policy.takesCredit) return [];
+
   const { faults, durationUs, regions } = scenario;
-  const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
-    const isShared = limit >= MIN_UNITS_OF_NODE * regions.length;
-    return algorithm === "token-bucket" && isShared && windowUs >= roundUs(setup);
+  const isGuaranteed = limits.every(({ algorithm, limit, windowUs }) => {
+    const isLarge = limit >= MIN_UNITS_OF_NODE * regions.length;
+    return algorithm === "token-bucket" && isLarge && windowUs >= roundUs(setup);
   });
-  if (!isPromised) return [];
+  if (!isGuaranteed) return [];
+
   const repaidUs = Math.max(...limits.map(({ windowUs }) => windowUs));
-  // A bucket stays full while its overflow lasts, and rule 4 hands out one capacity of that in each span.
+  // A bucket stays full while its overflow lasts, and thinning hands out one capacity of that in each span.
   const overflowSpans = spreadUs(setup) / Math.min(...limits.map(({ windowUs }) => windowUs));
   const correctedUs = (overflowSpans + DRAIN_SPANS) * overLimitUs(setup);
+
   return faults.flatMap((fault): RecoverySpan[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
     const fromUs = fault.untilUs + spreadUs(setup) + repaidUs + correctedUs;
-    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(setup), 2_000_000);
+    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(setup), MIN_MEASURED_US);
     const isQuiet = faults.every((other) => {
       return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
     });

@@ -3,8 +3,8 @@
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import { sum } from "../world/sums.ts";
-import { type AllowedRequest, type Excess, findExcess, windowOf } from "./usage-counters.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
+import { type AllowedRequest, type Excess, findExcess, windowOf } from "./usage-counters.ts";
 
 /** 0.29 × 100 is slightly less than 29. */
 const ROUNDING = 1e-9;
@@ -13,12 +13,14 @@ const ROUNDING = 1e-9;
 export function maxDebt(setup: RunSetup, policy: Policy, node: number): number {
   const { limits, maxOvershoot, minCredit } = policy;
   if (!limits.every(takesCredit)) return 0;
+
   const { faults, network } = setup.scenario;
   const nodes = countSharing(setup, node);
   const smallest = Math.min(...limits.map((limit) => limitInRegion(setup, limit, node).limit));
   const overshoot = maxOvershoot * smallest;
   // A fault can leave a node alone, with the whole overshoot as its credit.
-  const fewest = faults.length + network.loss + network.betweenRegions.loss > 0 ? 1 : nodes.min;
+  const mayBeAlone = faults.length > 0 || network.loss > 0 || network.betweenRegions.loss > 0;
+  const fewest = mayBeAlone ? 1 : nodes.min;
   if (minCredit === 0 && overshoot + ROUNDING < fewest) return 0;
   return Math.max(overshoot, Math.min(minCredit, smallest) * nodes.max);
 }
@@ -42,12 +44,15 @@ export function findCreditExcess(
   requests: readonly AllowedRequest[],
   { maxOvershoot, beyond }: { readonly maxOvershoot: number; readonly beyond: number },
 ): Excess {
-  if (limit.algorithm === "token-bucket")
+  if (limit.algorithm === "token-bucket") {
     return findExcess({ ...limit, units: (1 + maxOvershoot) * limit.units }, requests, beyond);
+  }
+
   const perWindow = (1 + maxOvershoot) * limit.limit;
   // A sliding window rounds its count up.
-  const inOne = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests);
-  if (inOne.units > 0) return inOne;
+  const inOneWindow = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests);
+  if (inOneWindow.units > 0) return inOneWindow;
+
   // The bound of several windows is that of a bucket which is refilled at the start of each.
   const bucket = { algorithm: "token-bucket", limit: perWindow, units: perWindow, periodUs: 1 };
   const byWindow = requests.map((request) => ({ ...request, atUs: windowOf(limit, request.atUs) }));

@@ -1,4 +1,5 @@
 // How early each coordination and failure setting may deny a key: "False denials" in docs/measurements/bounds.md.
+// The strictest allowance is that of "central": a denial needs a full limit. The others are derived from it.
 
 import type { Source } from "tidegate";
 import {
@@ -13,8 +14,8 @@ import { RunningTotal } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import { maxDebt } from "./credit-allowance.ts";
 import { overLimitUs, spreadUs } from "./gossip-spans.ts";
-import { windowOf } from "./usage-counters.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
+import { windowOf } from "./usage-counters.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
 const CACHE_US = 1_000;
@@ -23,7 +24,7 @@ const ROUNDED_UNITS = 2;
 /** A sliding window counts two windows, and the matching ones of a peer begin up to half a window earlier. */
 const SHIFTED_WINDOWS = 2.5;
 
-/** A part of a request, with its answer. */
+/** The attempt of a request to take units from one counter, with its outcome. */
 export interface Attempt {
   readonly request: SimulatedRequest;
   readonly policy: Policy;
@@ -35,6 +36,7 @@ export interface Attempt {
   /** The virtual time of the decision. */
   readonly atUs: number;
   readonly node: number;
+  /** Number of restarts of the node before the decision. */
   readonly generation: number;
   /** The state of a gossiping node at a denial. */
   readonly gossip?: Pick<GossipStatus, "peers"> | undefined;
@@ -42,7 +44,7 @@ export interface Attempt {
   readonly skewUs: number | undefined;
 }
 
-/** The count on which a denial must rest. */
+/** A denial is justified if the counted requests, its cost and the margin together exceed one of the limits. */
 export interface DenialAllowance {
   readonly limits: readonly CompiledLimit[];
   /** The allowed requests that count. */
@@ -56,9 +58,9 @@ export interface DenialAllowance {
 }
 
 /**
- * Returns the allowance for the denials of one node and source.
+ * Returns the allowance for the denials of one node and source, or "any" if those cannot be judged.
  * @param denial one of these denials.
- * @param all the attempts of its key, in order of time.
+ * @param all the attempts on its counter, in order of time.
  */
 export function findAllowance(
   setup: RunSetup,
@@ -67,41 +69,56 @@ export function findAllowance(
 ): DenialAllowance | "any" {
   const { scenario, configuration } = setup;
   const { policy, source, node, generation, skewUs } = denial;
-  // These counts depend on more than the key's own requests under one set of limits.
+
+  // These denials depend on more than the key's own requests under one set of limits.
   if (all.some((other) => other.policy.identity !== policy.identity)) return "any";
   if (policy.hasPermits) return "any";
   if (source === "fail-closed" && policy.onStoreFailure === "deny") return "any";
+
   const attempts = configuration.options.regions
     ? all.filter((other) => scenario.regions[other.node] === scenario.regions[node])
     : all;
-  const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
+  const exact = createExactAllowance(setup, denial, attempts);
   const isFallback = source === "fallback";
-  const exact: DenialAllowance = {
-    limits: policy.limits
-      .filter(({ soft }) => !soft)
-      .map((limit) => limitInRegion(setup, limit, node)),
-    counted: attempts.filter((other) => {
-      return (
-        other.allowed &&
-        other.source !== "fail-open" &&
-        (other.source === "fallback") === isFallback
-      );
-    }),
+  if (!isFallback && configuration.coordination === "central") return exact;
+  if (!isFallback && configuration.coordination === "hybrid") {
+    return widenForCredit(exact, maxDebt(setup, policy, node));
+  }
+
+  // The remaining cases are decided by the node's own clock.
+  if (skewUs === undefined) return "any";
+  if (configuration.gossip) return widenForGossip(setup, { ...exact, skewUs }, denial, attempts);
+
+  // The node counts alone, so only the settlements of a backend can charge units late.
+  const counted = exact.counted.filter(
+    (other) => other.node === node && other.generation === generation,
+  );
+  const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
+  if (isFallback && policy.onStoreFailure === "share") {
+    return narrowToShare(setup, alone, node, attempts);
+  }
+  return alone;
+}
+
+function createExactAllowance(
+  setup: RunSetup,
+  { policy, source, node }: Attempt,
+  attempts: readonly Attempt[],
+): DenialAllowance {
+  const hardLimits = policy.limits.filter(({ soft }) => !soft);
+  const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
+  // A fallback counts apart from the store, and "fail-open" counts nowhere.
+  const isOnSameCounter = (other: Attempt) =>
+    other.source !== "fail-open" && (other.source === "fallback") === (source === "fallback");
+
+  return {
+    limits: hardLimits.map((limit) => limitInRegion(setup, limit, node)),
+    counted: attempts.filter((other) => other.allowed && isOnSameCounter(other)),
     skewUs: 0,
     ageUs: source === "cache" ? CACHE_US : 0,
     // A call may be charged before it times out.
     margin: ({ atUs }) => late.between(0, atUs + 1_000 * policy.timeoutMs),
   };
-  if (!isFallback && configuration.coordination === "central") return exact;
-  if (!isFallback && configuration.coordination === "hybrid")
-    return widenForCredit(exact, maxDebt(setup, policy, node));
-  if (skewUs === undefined) return "any";
-  if (configuration.gossip) return widenForGossip(setup, { ...exact, skewUs }, denial, attempts);
-  const counted = exact.counted.filter((other) => other.node === node && other.generation === generation);
-  const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
-  return isFallback && policy.onStoreFailure === "share"
-    ? narrowToShare(setup, alone, node, attempts)
-    : alone;
 }
 
 /** A cost above the share must pass if the share is unused. The debt that it leaves may last beyond a window. */
@@ -113,12 +130,13 @@ function narrowToShare(
 ): DenialAllowance {
   const nodes = countSharing(setup, node).max;
   const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
-  const largest = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
+  const largestCost = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
   const debtsUs = limits.map((limit) =>
-    isBucket(limit) || limit.limit === 0 || largest <= limit.limit
+    isBucket(limit) || limit.limit === 0 || largestCost <= limit.limit
       ? 0
-      : limit.windowUs * (1 + largest / limit.limit),
+      : limit.windowUs * (1 + largestCost / limit.limit),
   );
+
   return {
     ...alone,
     limits,
@@ -147,24 +165,26 @@ function widenForGossip(
   const isHere = (other: Attempt) => other.node === node && other.generation === generation;
   const isShared = !attempts.every(isHere);
   const overUs = overLimitUs(setup);
-  const denied = sumUp(attempts, (other) => Number(isHere(other) && !other.allowed));
+  const denied = sumUp(attempts, (other) => (isHere(other) && !other.allowed ? 1 : 0));
   const shifted = new Map(
     exact.limits
       .filter((limit) => !isBucket(limit))
       .map((limit) => [limit, sumUpShifted(limit, exact)]),
   );
+
   return {
     ...exact,
-    // Rule 4: the debt of a peer starts the thinning here too.
+    // A node thins out a key that is over its limit: it denies a share of its requests. A peer's debt starts that too.
     ageUs: isShared && exact.limits.some(isBucket) ? spreadUs(setup) + overUs : 0,
     margin(denial, limit) {
       const { atUs, gossip } = denial;
-      // Rule 4: each denial prolongs the thinning, so only the first of a series is judged.
+      // Each denial prolongs the thinning, so only the first of a series is judged.
       const isThinned = isShared && denied.between(atUs - overUs, atUs - 1) > 0;
-      // Rule 5.
+      // In a partition, "share" leaves each side only a share of the limit.
       const isDivided =
         policy.partition === "share" && gossip!.peers.some(({ state }) => state === "unreachable");
       if (isThinned || isDivided) return Number.POSITIVE_INFINITY;
+
       const late = exact.margin(denial, limit);
       if (isBucket(limit)) return late + (isShared ? ROUNDED_UNITS : 0);
       return late + shifted.get(limit)!.between(atUs - SHIFTED_WINDOWS * limit.windowUs, atUs);

@@ -1,5 +1,6 @@
-// The "denials" check, the mirror image of "bound". A false denial hits a key that the ideal never denies. At each one,
-// the key's units in use, its cost and the allowance of docs/measurements/bounds.md must together exceed a limit.
+// The "denials" check, the mirror image of "bound". A false denial hits a key that the ideal limiter never denies. Each
+// must have an excuse: the key's units in use, its cost, and the allowance of the coordination together exceed a limit.
+// denial-allowance.ts has those allowances.
 
 import { type CompiledLimit, costOf, unitsOf } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -13,12 +14,16 @@ import { createUsageCounter } from "./usage-counters.ts";
 /** Buckets use fractions here, and whole numbers in the limiter. */
 const ROUNDING = 1e-9;
 
-/** An attempt before it is divided into its parts. */
+/** With any other source, a call to the store has failed, and the store may have executed it all the same. */
+const NORMAL_SOURCES: readonly Attempt["source"][] = ["store", "cache", "credit", "local"];
+
+/** The outcome of a whole request. It becomes an attempt for each counter that the request is charged to. */
 type Answer = Omit<Attempt, "policy" | "cost" | "lateUnits">;
 
 export class DenialsCheck {
   readonly #setup: RunSetup;
   readonly #isWithin: (key: string) => boolean;
+  /** By key, for the keys that the ideal has not denied so far. */
   readonly #answers = new Map<string, Answer[]>();
 
   /** @param isWithin whether the ideal has allowed all requests of a key so far. */
@@ -27,7 +32,10 @@ export class DenialsCheck {
     this.#isWithin = isWithin;
   }
 
-  answered({ request, decision, node, generation, decidedUs }: DecidedRequest, nowUs: number): void {
+  answered(
+    { request, decision, node, generation, decidedUs }: DecidedRequest,
+    nowUs: number,
+  ): void {
     const { allowed, source } = decision;
     this.#add({
       request,
@@ -36,7 +44,7 @@ export class DenialsCheck {
       node: node.index,
       generation,
       gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
-      skewUs: node.steps === 0 ? node.clockUs - nowUs : undefined,
+      skewUs: node.clockSteps === 0 ? node.clockUs - nowUs : undefined,
       atUs: source === "store" ? decidedUs : nowUs,
     });
   }
@@ -54,73 +62,77 @@ export class DenialsCheck {
     });
   }
 
-  #add(answer: Answer): void {
-    const { key } = answer.request;
-    if (!this.#isWithin(key)) this.#answers.delete(key);
-    else if (this.#answers.has(key)) this.#answers.get(key)!.push(answer);
-    else this.#answers.set(key, [answer]);
-  }
-
   verdict(): CheckResult {
-    let count = 0;
-    const beyond: Answer[] = [];
-    for (const [key, answers] of this.#answers) {
-      if (!this.#isWithin(key)) continue;
-      const denials = answers.filter(isDenial);
-      if (denials.length === 0) continue;
-      count += denials.length;
-      const excused = this.#findExcused(answers);
-      for (const denial of denials) if (!excused.has(denial.request)) beyond.push(denial);
+    const histories = [...this.#answers]
+      .filter(([key, answers]) => this.#isWithin(key) && answers.some(isDenial))
+      .map(([, answers]) => answers);
+    const total = formatCount(histories.flat().filter(isDenial).length, "false denial");
+    const unexcused = histories.flatMap((answers) => this.#findUnexcused(answers)).sort(byTime);
+
+    const [first] = unexcused;
+    if (first === undefined) {
+      return { check: "denials", held: true, detail: `${total}, none beyond the allowance` };
     }
-    const all = formatCount(count, "false denial");
-    const [first] = beyond.sort((one, other) => one.atUs - other.atUs);
-    if (first === undefined)
-      return { check: "denials", held: true, detail: `${all}, none beyond the allowance` };
     const example = `${JSON.stringify(first.request.key)} on node ${first.node + 1}, by ${first.source}`;
     return {
       check: "denials",
       held: false,
-      detail: `${all}, ${beyond.length} beyond the allowance; the first hit ${example}`,
+      detail: `${total}, ${unexcused.length} beyond the allowance; the first hit ${example}`,
       atMs: (first.atUs - this.#setup.startUs) / 1_000,
     };
   }
 
-  /** Returns the requests of one key that some limit may deny. */
-  #findExcused(answers: Answer[]): Set<SimulatedRequest> {
-    answers.sort((one, other) => one.atUs - other.atUs);
-    const parts = answers.flatMap((answer) => this.#divide(answer));
-    const excused = new Set<SimulatedRequest>();
-    for (const attempts of Map.groupBy(parts, ({ policy }) => policy.name).values()) {
-      const byDecider = Map.groupBy(attempts.filter(isDenial), ({ source, node, generation, skewUs }) => {
-        return `${source} ${node} ${generation} ${skewUs}`;
-      });
-      for (const denials of byDecider.values()) {
-        const allowance = findAllowance(this.#setup, denials[0]!, attempts);
-        const found =
-          allowance === "any"
-            ? denials
-            : allowance.limits.flatMap((limit) => selectNearLimit(limit, denials, allowance));
-        for (const { request } of found) excused.add(request);
-      }
+  #add(answer: Answer): void {
+    const { key } = answer.request;
+    if (!this.#isWithin(key)) {
+      this.#answers.delete(key);
+      return;
     }
-    return excused;
+    const answers = this.#answers.get(key) ?? [];
+    answers.push(answer);
+    this.#answers.set(key, answers);
   }
 
-  #divide(answer: Answer): Attempt[] {
-    const { request, source, atUs } = answer;
+  /** Returns the denials of one key that none of its counters excuses. */
+  #findUnexcused(answers: readonly Answer[]): Answer[] {
+    const attempts = answers.toSorted(byTime).flatMap((answer) => this.#toAttempts(answer));
+    const byCounter = Map.groupBy(attempts, ({ policy }) => policy.name);
+    const excused = [...byCounter.values()].flatMap((history) => this.#findExcused(history));
+
+    const excusedRequests = new Set(excused.map(({ request }) => request));
+    return answers.filter((answer) => isDenial(answer) && !excusedRequests.has(answer.request));
+  }
+
+  /** @param attempts those on one counter, in order of time. */
+  #findExcused(attempts: readonly Attempt[]): Attempt[] {
+    // Denials that were decided in the same way have the same allowance.
+    const byDecider = Map.groupBy(
+      attempts.filter(isDenial),
+      ({ source, node, generation, skewUs }) => `${source} ${node} ${generation} ${skewUs}`,
+    );
+    return [...byDecider.values()].flatMap((denials) => {
+      const allowance = findAllowance(this.#setup, denials[0]!, attempts);
+      if (allowance === "any") return denials;
+      return allowance.limits.flatMap((limit) => selectNearLimit(limit, denials, allowance));
+    });
+  }
+
+  #toAttempts(answer: Answer): Attempt[] {
+    const { configuration, startUs } = this.#setup;
+    const { request, allowed, source, atUs } = answer;
     const { key, plan, cost: estimate } = toCheckRequest(request);
-    const { policies = [] } = this.#setup.configuration.limitsOf(key, plan, atUs) ?? {};
-    const hasWaited = atUs > this.#setup.startUs + request.atUs;
+
     // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
-    const mayBeSent =
-      hasWaited || (answer.allowed && this.#setup.configuration.coordination === "hybrid");
-    const isUnanswered =
-      mayBeSent && !["store", "cache", "credit", "local", "gossip"].includes(source);
+    const hasWaited = atUs > startUs + request.atUs;
+    const mayBeSent = hasWaited || (allowed && configuration.coordination === "hybrid");
+    const mayBeChargedLate = mayBeSent && !NORMAL_SOURCES.includes(source);
+
+    const policies = configuration.limitsOf(key, plan, atUs)?.policies ?? [];
     return policies.map((policy) => {
       const cost = costOf(policy, estimate);
       const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;
-      const settled = answer.allowed ? Math.max(used - cost, 0) : 0;
-      return { ...answer, policy, cost, lateUnits: settled + (isUnanswered ? cost : 0) };
+      const settledUnits = allowed ? Math.max(used - cost, 0) : 0;
+      return { ...answer, policy, cost, lateUnits: settledUnits + (mayBeChargedLate ? cost : 0) };
     });
   }
 }
@@ -129,22 +141,37 @@ function isDenial({ allowed, source }: Answer): boolean {
   return !allowed && source !== "lost";
 }
 
-/** Returns the denials at which a limit had less room than the cost and the margin. */
+function byTime(a: { readonly atUs: number }, b: { readonly atUs: number }): number {
+  return a.atUs - b.atUs;
+}
+
+/** Returns the denials for which a limit lacked room for the cost and the margin, at some time in the last `ageUs`. */
 function selectNearLimit(
   limit: CompiledLimit,
   denials: readonly Attempt[],
   { counted, skewUs, ageUs, margin }: DenialAllowance,
 ): Attempt[] {
-  const readings = denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, denial }));
-  const events = [...counted, ...readings].sort((one, other) => one.atUs - other.atUs);
-  const use = createUsageCounter(limit, events[0]!.atUs + skewUs);
-  const used = events.map(({ atUs, cost }) => use({ atUs: atUs + skewUs, trueUs: atUs, cost }));
-  return events.flatMap((event, first) => {
-    if (!("denial" in event)) return [];
-    const { denial } = event;
+  // A probe without a cost reads the usage at the earliest time that can excuse a denial.
+  const probes = denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, denial }));
+  const events = [...counted, ...probes].sort(byTime);
+  const count = createUsageCounter(limit, events[0]!.atUs + skewUs);
+  const usage: number[] = [];
+  for (const { atUs, cost } of events) {
+    usage.push(count({ atUs: atUs + skewUs, trueUs: atUs, cost }));
+  }
+
+  const lacksRoomFrom = (start: number, denial: Attempt) => {
     const room = limit.limit - denial.cost - margin(denial, limit);
-    for (let at = first; at < events.length && events[at]!.atUs <= denial.atUs; at += 1)
-      if (used[at]! > room + ROUNDING) return [denial];
-    return [];
-  });
+    for (
+      let index = start;
+      index < events.length && events[index]!.atUs <= denial.atUs;
+      index += 1
+    ) {
+      if (usage[index]! > room + ROUNDING) return true;
+    }
+    return false;
+  };
+  return events.flatMap((event, index) =>
+    "denial" in event && lacksRoomFrom(index, event.denial) ? [event.denial] : [],
+  );
 }

@@ -1,4 +1,4 @@
-// The durations in the promises of gossip. They are not imported from the limiter, so that a change there is noticed.
+// The durations in the guarantees of gossip. They are not imported from the limiter, so that a change there is noticed.
 
 import type { RunSetup } from "../measure/run-setup.ts";
 
@@ -16,7 +16,7 @@ export function spreadUs(setup: RunSetup): number {
   return 5 * roundUs(setup);
 }
 
-/** Returns how long rule 4 thins out a key after a denial: eight intervals, and a second at least. */
+/** Returns how long a key counts as over its limit after a denial: eight intervals, and a second at least. */
 export function overLimitUs({ configuration }: RunSetup): number {
   return 1_000 * Math.max(8 * configuration.gossip!.intervalMs, 1_000);
 }

@@ -4,11 +4,10 @@ import { type CompiledLimit, isBucket, nameOfPart, type Policy } from "tidegate/
 import type { RunSetup } from "../measure/run-setup.ts";
 import { formatCount, formatUnits } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
-import { sum } from "../world/sums.ts";
 import type { GossipOrigin } from "./gossip-bound.ts";
 import type { AllowedRequest, Excess } from "./usage-counters.ts";
 
-/** A part of an allowed request. */
+/** The charge of an allowed request to one counter. A request has one for each unit that its limits count. */
 export interface AllowedPart extends AllowedRequest {
   readonly policy: Policy;
   readonly key: string;
@@ -21,62 +20,68 @@ export interface AllowedPart extends AllowedRequest {
   readonly origin?: GossipOrigin | undefined;
 }
 
-/** The promise of a coordination for one run. */
+/** The guarantee of a coordination for one run. */
 export interface Bound {
   /** Allowed requests in order of time. With failovers there is one history for each server that was the store. */
   readonly histories: readonly (readonly AllowedPart[])[];
-  /** Returns the largest excess of one account over the bound. */
+  /** Returns the largest excess over the bound. It gets the requests of one `accountOf`. */
   readonly excessOf: (limit: CompiledLimit, requests: readonly AllowedPart[]) => Excess;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
 
-/**
- * Returns the units by which the regions' parts of a limit exceed the whole. Each part is at least 1, so a limit of 2
- * becomes 3 if it is split between three regions.
- */
-export function roundedUp({ configuration }: RunSetup, { limit }: CompiledLimit): number {
-  const weights = Object.values(configuration.options.regions ?? {});
-  const whole = sum(weights);
-  const parts = weights.map((weight) => Math.max(Math.floor((limit * weight) / whole), 1));
-  return limit === 0 ? 0 : Math.max(sum(parts) - limit, 0);
+interface Violation extends Excess {
+  readonly key: string;
+  readonly limitName: string | undefined;
 }
 
-/** The allowed requests of a key under the same limits are counted together. */
+/** Checks that all allowed requests are within the bound. If not, the verdict names the largest violation. */
+export function judge({ startUs }: RunSetup, bound: Bound): CheckResult {
+  const worst = findWorstViolation(bound);
+  if (worst === undefined) {
+    const keys = new Set(bound.histories.flat().map(({ group, key }) => `${group} ${key}`));
+    const detail = `${formatCount(keys.size, "key")} within the limits ${bound.scope}`;
+    return { check: "bound", held: true, detail };
+  }
+
+  const { key, units, limitName, trueUs } = worst;
+  return {
+    check: "bound",
+    held: false,
+    detail: `${JSON.stringify(key)} was allowed ${formatUnits(units)} beyond limit ${limitName} ${bound.scope}`,
+    atMs: (trueUs - startUs) / 1_000,
+  };
+}
+
+/** An account has the requests that count together: those of one key under the same limits, in one group. */
 export function accountOf({ group, policy, key }: AllowedPart): string {
   return `${group} ${policy.identity} ${key}`;
 }
 
-/** Checks that all allowed requests are within the limits plus the allowances. Reports the largest breach. */
-export function judge({ startUs }: RunSetup, bound: Bound): CheckResult {
-  const accounts = bound.histories.flatMap((history) => [
-    ...Map.groupBy(history, accountOf).values(),
-  ]);
-  const keys = formatCount(
-    new Set(bound.histories.flat().map(({ group, key }) => `${group} ${key}`)).size,
-    "key",
-  );
-  let verdict: CheckResult = { check: "bound", held: true, detail: `${keys} within the limits` };
-  let worstUnits = 0;
-  const byKey = Map.groupBy(
+function findWorstViolation({ histories, excessOf }: Bound): Violation | undefined {
+  const accounts = histories.flatMap((history) => [...Map.groupBy(history, accountOf).values()]);
+  // The first request of an account stands for its key and policy.
+  const accountsByCounter = Map.groupBy(
     accounts.map(([first]) => first!),
     nameOfPart,
   );
+
+  let worst: Violation | undefined;
   for (const requests of accounts) {
     const { key, policy } = requests[0]!;
-    const { limits, limitNames } = policy;
-    // The buckets of two plans share their level, so a faster one also refills a slower one.
-    const hasOtherBuckets = byKey
-      .get(nameOfPart({ policy, key }))!
-      .some((other) => other.policy.choice !== policy.choice && other.policy.limits.some(isBucket));
-    for (const [index, limit] of limits.entries()) {
-      if (limit.soft || (hasOtherBuckets && isBucket(limit))) continue;
-      const { units, trueUs } = bound.excessOf(limit, requests);
-      if (units <= worstUnits) continue;
-      worstUnits = units;
-      const detail = `${JSON.stringify(key)} was allowed ${formatUnits(units)} beyond limit ${limitNames[index]}`;
-      verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
+    // The buckets of two plans share their level, so a faster one also refills a slower one. That has no bound.
+    const siblings = accountsByCounter.get(nameOfPart({ policy, key })) ?? [];
+    const sharesBucket = siblings.some(
+      (sibling) => sibling.policy.choice !== policy.choice && sibling.policy.limits.some(isBucket),
+    );
+
+    for (const [index, limit] of policy.limits.entries()) {
+      if (limit.soft || (sharesBucket && isBucket(limit))) continue;
+      const excess = excessOf(limit, requests);
+      if (excess.units > (worst?.units ?? 0)) {
+        worst = { ...excess, key, limitName: policy.limitNames[index] };
+      }
     }
   }
-  return { ...verdict, detail: `${verdict.detail} ${bound.scope}` };
+  return worst;
 }

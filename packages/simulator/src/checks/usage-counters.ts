@@ -17,11 +17,20 @@ export interface AllowedRequest {
   readonly max?: number;
 }
 
-/** The largest excess over limit and allowance, and the virtual time of the first one. */
 export interface Excess {
+  /** The largest excess over the limit and its allowance. */
   readonly units: number;
+  /** The virtual time of the first excess. */
   readonly trueUs: number;
 }
+
+/** Takes the allowed requests of a key in order of time, and returns the units in use after each. */
+type UsageCounter = (request: AllowedRequest) => number;
+
+/** Buckets use fractions here, and whole numbers in the limiter. A smaller excess is a rounding error. */
+const MIN_EXCESS = 1e-3;
+/** Keeps a floating-point error from rounding a whole number up. */
+const EPSILON = 1e-9;
 
 /** Returns the largest excess over a limit plus `allowance` units, or 0. Requests must be in order of time. */
 export function findExcess(
@@ -29,52 +38,37 @@ export function findExcess(
   requests: readonly AllowedRequest[],
   allowance = 0,
 ): Excess {
+  const count = createUsageCounter(limit, requests[0]?.atUs ?? 0);
   let units = 0;
   let trueUs = 0;
-  const used = createUsageCounter(limit, requests[0]?.atUs ?? 0);
+
   for (const request of requests) {
-    const beyond = used(request) - limit.limit - allowance - (request.beyond ?? 0);
-    // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
-    if (beyond <= 1e-3 || beyond <= units) continue;
+    const excess = count(request) - limit.limit - allowance - (request.beyond ?? 0);
+    if (excess <= MIN_EXCESS || excess <= units) continue;
     if (units === 0) trueUs = request.trueUs;
-    units = beyond;
+    units = excess;
   }
   return { units, trueUs };
 }
 
-/** Creates a function that takes allowed requests in order of time and returns the units in use after each. */
-export function createUsageCounter(
-  limit: CompiledLimit,
-  startUs: number,
-): (request: AllowedRequest) => number {
+/** @param startUs the time of the first request. */
+export function createUsageCounter(limit: CompiledLimit, startUs: number): UsageCounter {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return bucketUse(limit.periodUs / limit.units, startUs);
+      return bucketCounter(limit.periodUs / limit.units, startUs);
     case "fixed-window":
-      return limit.start === "first-request" ? ownWindowUse(limit.windowUs) : windowUse(limit);
+      if (limit.start === "first-request") return firstRequestWindowCounter(limit.windowUs);
+      return alignedWindowCounter(limit);
     case "calendar-window":
-      return windowUse(limit);
+      return alignedWindowCounter(limit);
     case "sliding-window":
-      return slidingUse(limit.windowUs);
+      return slidingWindowCounter(limit.windowUs);
     case "sliding-log":
-      return logUse(limit.windowUs);
+      return slidingLogCounter(limit.windowUs);
     case "concurrency":
-      return permitUse(limit.windowUs);
+      return permitCounter(limit.windowUs);
   }
-}
-
-function bucketUse(unitUs: number, startUs: number) {
-  let backUs = 0;
-  return ({ atUs, cost, max = Number.POSITIVE_INFINITY }: AllowedRequest) => {
-    // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
-    const nowUs = atUs - startUs;
-    backUs = Math.max(backUs, nowUs) + cost * unitUs;
-    const used = (backUs - nowUs) / unitUs;
-    const forgiven = Math.min(Math.max(used - max, 0), cost);
-    backUs -= forgiven * unitUs;
-    return used;
-  };
 }
 
 /** Returns a number that identifies the window of a time. */
@@ -83,65 +77,87 @@ export function windowOf(limit: CompiledLimit, atUs: number): number {
   return Math.floor(atUs / limit.windowUs);
 }
 
-function windowUse(limit: CompiledLimit) {
-  let window = Number.NaN;
-  let count = 0;
-  return ({ atUs, cost }: AllowedRequest) => {
-    const now = windowOf(limit, atUs);
-    count = now === window ? count + cost : cost;
-    window = now;
-    return count;
+/** GCRA: the state is the time at which the bucket is full again. */
+function bucketCounter(usPerUnit: number, startUs: number): UsageCounter {
+  let fullAtUs = 0;
+  return ({ atUs, cost, max = Number.POSITIVE_INFINITY }) => {
+    // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
+    const nowUs = atUs - startUs;
+    fullAtUs = Math.max(fullAtUs, nowUs) + cost * usPerUnit;
+    const used = (fullAtUs - nowUs) / usPerUnit;
+
+    const forgiven = Math.min(Math.max(used - max, 0), cost);
+    fullAtUs -= forgiven * usPerUnit;
+    return used;
   };
 }
 
-function ownWindowUse(windowUs: number) {
+function alignedWindowCounter(limit: CompiledLimit): UsageCounter {
+  let currentWindow: number | undefined;
+  let used = 0;
+  return ({ atUs, cost }) => {
+    const window = windowOf(limit, atUs);
+    if (window !== currentWindow) used = 0;
+    currentWindow = window;
+    used += cost;
+    return used;
+  };
+}
+
+function firstRequestWindowCounter(windowUs: number): UsageCounter {
   let endUs = 0;
-  let count = 0;
-  return ({ atUs, cost }: AllowedRequest) => {
-    if (atUs >= endUs) count = 0;
-    if (count === 0) endUs = atUs + windowUs;
-    count += cost;
-    return count;
+  let used = 0;
+  return ({ atUs, cost }) => {
+    if (atUs >= endUs) used = 0;
+    if (used === 0) endUs = atUs + windowUs;
+    used += cost;
+    return used;
   };
 }
 
-function slidingUse(windowUs: number) {
-  let window = Number.NaN;
-  let count = 0;
-  let before = 0;
-  return ({ atUs, cost }: AllowedRequest) => {
-    const now = Math.floor(atUs / windowUs);
-    if (now !== window) {
-      before = now === window + 1 ? count : 0;
-      count = 0;
-      window = now;
+/** The previous window counts as far as it overlaps the last `windowUs`. */
+function slidingWindowCounter(windowUs: number): UsageCounter {
+  let currentWindow: number | undefined;
+  let current = 0;
+  let previous = 0;
+  return ({ atUs, cost }) => {
+    const window = Math.floor(atUs / windowUs);
+    if (window !== currentWindow) {
+      previous = window - 1 === currentWindow ? current : 0;
+      current = 0;
+      currentWindow = window;
     }
-    count += cost;
-    const overlap = (now + 1) * windowUs - atUs;
-    return count + Math.ceil((before * overlap) / windowUs - 1e-9);
+
+    current += cost;
+    const overlapUs = (window + 1) * windowUs - atUs;
+    return current + Math.ceil((previous * overlapUs) / windowUs - EPSILON);
   };
 }
 
-function permitUse(ttlUs: number) {
-  let held: AllowedRequest[] = [];
-  return (request: AllowedRequest) => {
-    const isHeld = ({ atUs, endUs = 0 }: AllowedRequest) =>
-      endUs > request.trueUs && atUs + ttlUs > request.atUs;
-    held = [...held.filter(isHeld), request];
-    return held.reduce((units, { cost }) => units + cost, 0);
-  };
-}
-
-function logUse(windowUs: number) {
+function slidingLogCounter(windowUs: number): UsageCounter {
   const entries: AllowedRequest[] = [];
-  let first = 0;
-  let count = 0;
-  return (request: AllowedRequest) => {
+  let oldest = 0;
+  let used = 0;
+  return (request) => {
     entries.push(request);
-    count += request.cost;
-    for (; entries[first]!.atUs <= request.atUs - windowUs; first += 1) {
-      count -= entries[first]!.cost;
+    used += request.cost;
+
+    // The loop ends at the new entry, at the latest.
+    while (entries[oldest]!.atUs <= request.atUs - windowUs) {
+      used -= entries[oldest]!.cost;
+      oldest += 1;
     }
-    return count;
+    return used;
+  };
+}
+
+/** A request holds its permits until its work ends, or until they expire. */
+function permitCounter(ttlUs: number): UsageCounter {
+  let holders: AllowedRequest[] = [];
+  return (request) => {
+    const stillHolds = ({ atUs, endUs = 0 }: AllowedRequest) =>
+      endUs > request.trueUs && atUs + ttlUs > request.atUs;
+    holders = [...holders.filter(stillHolds), request];
+    return holders.reduce((units, { cost }) => units + cost, 0);
   };
 }

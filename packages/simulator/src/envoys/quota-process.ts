@@ -1,9 +1,17 @@
-// A simulated node of the quota service: the real QuotaNode, in a process that can crash and pause.
+// A simulated node of the quota service: the real QuotaNode, in a process that can crash and pause. The nodes agree on
+// the Envoys' shares through a claim log, which is kept in the store.
 
 import { type ClaimLog, type EnvoyLink, type QuotaLimit, QuotaNode } from "tidegate-envoy-quota";
+import type { FaultyNode } from "../world/fault-plan.ts";
+import type { Direction } from "../world/simulated-network.ts";
+import { SimulatedProcess } from "../world/simulated-process.ts";
 import type { SimulatedStore } from "../world/simulated-store.ts";
 import { createLoop } from "../world/virtual-time.ts";
 import type { EnvoyConnection } from "./simulated-envoy.ts";
+
+/** A call to the log fails after this time: soon if the store refuses it, and otherwise at its timeout. */
+const REFUSAL_MS = 1;
+const TIMEOUT_MS = 1_000;
 
 export interface QuotaProcessOptions {
   readonly index: number;
@@ -11,56 +19,66 @@ export interface QuotaProcessOptions {
   /** The log is available if this store is. */
   readonly store: SimulatedStore;
   readonly log: ClaimLog;
-  /** Counts a message from or to an Envoy. */
-  readonly sent: () => void;
+  /** Called for each message from or to an Envoy. */
+  readonly onMessage: () => void;
 }
 
-const TIMEOUT_MS = 1_000;
-
-export class QuotaProcess {
-  /** Undefined while the process is down. */
-  node: QuotaNode | undefined;
+export class QuotaProcess implements FaultyNode {
   readonly #options: QuotaProcessOptions;
+  /** Number of crashes so far. */
   #generation = 0;
-  #paused: (() => void)[] | undefined;
+  #process: SimulatedProcess;
+  /** Undefined while the process is down. */
+  #node: QuotaNode | undefined;
 
   constructor(options: QuotaProcessOptions) {
     this.#options = options;
+    this.#process = new SimulatedProcess(options.store.time);
     this.restart();
   }
 
+  /** Whether it passes the health check of an Envoy. */
   get isHealthy(): boolean {
-    return this.node !== undefined && this.#paused === undefined;
+    return this.#node !== undefined && this.#process.state === "running";
   }
 
-  /** Opens a stream for an Envoy that gets its assignments through `receive`. */
+  get hasLogFailure(): boolean {
+    return Boolean(this.#node?.failure);
+  }
+
+  /** Opens a stream for an Envoy, which gets its assignments through `receive`. The process must be healthy. */
   connect(receive: EnvoyLink["send"]): EnvoyConnection {
-    const { store, limit, sent } = this.#options;
+    const { store, limit, onMessage } = this.#options;
     const { time, network } = store;
-    const generation = this.#generation;
+    const process = this.#process;
     const latencyUs = Math.ceil(1_000 * network.options.latencyMs);
-    const toEnvoy = (work: () => void) => void time.at(time.nowUs + latencyUs, work);
-    const toNode = (work: () => void) => toEnvoy(() => this.#run(generation, work));
-    const isOpen = () => generation === this.#generation;
-    const stream = this.node!.open({
+    const toEnvoy = (onArrival: () => void) => {
+      time.at(time.nowUs + latencyUs, onArrival);
+    };
+    const toNode = (onArrival: () => void) => {
+      time.at(time.nowUs + latencyUs, () => process.run(onArrival));
+    };
+
+    const stream = this.#node!.open({
       send(assignments) {
         const copy = new Map(assignments);
-        sent();
+        onMessage();
         toEnvoy(() => receive(copy));
       },
-      confirm: (received) => toEnvoy(() => toNode(received)),
+      confirm: (onReceived) => toEnvoy(() => toNode(onReceived)),
     });
+
     return {
       get isOpen() {
-        return isOpen();
+        return process.state !== "killed";
       },
       report(usages) {
-        sent();
-        toNode(() =>
-          stream.report(
-            usages.map((usage) => ({ ...usage, key: { id: usage.bucket, limit: () => limit } })),
-          ),
-        );
+        const keyed = usages.map((usage) => ({
+          ...usage,
+          key: { id: usage.bucket, limit: () => limit },
+        }));
+        onMessage();
+        toNode(() => stream.report(keyed));
       },
       close: () => toNode(stream.close),
     };
@@ -68,66 +86,71 @@ export class QuotaProcess {
 
   crash(): void {
     this.#generation += 1;
-    this.node = undefined;
-    this.#paused = undefined;
+    this.#node = undefined;
+    this.#process.kill();
+    this.#process = new SimulatedProcess(this.#options.store.time);
   }
 
   restart(): void {
     const { index, store } = this.#options;
-    const generation = this.#generation;
-    const loop = createLoop(store.time, (work) => this.#run(generation, work));
-    const log: ClaimLog = (text, after) =>
-      new Promise((resolve, reject) => {
-        const fail = () => reject(new Error("the store does not answer"));
-        const cancel = loop.after(store.state === "store-refuses" ? 1 : TIMEOUT_MS, fail);
-        const execute = async () => {
-          const page = await this.#options.log(text, after);
-          this.#travel("answers", () => {
-            cancel();
-            this.#run(generation, () => resolve(page));
-          });
-        };
-        store.calls += 1;
-        this.#travel("questions", () => {
-          if (store.state === "answers") void execute();
-          if (store.state === "store-freezes") store.whenBack(() => void execute());
-        });
-      });
-    const timer = { ...loop, now: () => store.time.nowUs / 1_000 };
-    this.node = new QuotaNode({ name: `${index}.${generation}`, log, timer });
+    const loop = createLoop(store.time, this.#process.run);
+    this.#node = new QuotaNode({
+      name: `${index}.${this.#generation}`,
+      log: this.#connectToLog(this.#process),
+      timer: { ...loop, now: () => store.time.nowUs / 1_000 },
+    });
   }
 
   redeploy(): void {
-    if (this.node === undefined) return;
+    if (this.#node === undefined) return;
     this.crash();
     this.restart();
   }
 
   pause(): void {
-    if (this.node !== undefined) this.#paused ??= [];
+    if (this.#node !== undefined) this.#process.pause();
   }
 
   resume(): void {
-    const { time } = this.#options.store;
-    for (const work of this.#paused ?? []) time.at(time.nowUs, work);
-    this.#paused = undefined;
+    this.#process.resume();
   }
 
   /** An unchanged limit has no effect. */
   reload(): void {}
 
-  /** A node measures only durations. */
-  step(): void {}
+  /** A quota node measures only durations, so its wall clock does not matter. */
+  stepClock(): void {}
 
-  #travel(direction: "questions" | "answers", arrive: () => void): void {
-    const { time, network } = this.#options.store;
-    const travelUs = network.travelUs(this.#options.index, direction);
-    if (travelUs !== undefined) time.at(time.nowUs + travelUs, arrive);
+  /** Returns the log as this process reaches it: over the network, and only while the store is up. */
+  #connectToLog(process: SimulatedProcess): ClaimLog {
+    const { store, log } = this.#options;
+    const loop = createLoop(store.time, process.run);
+
+    return (claims, after) =>
+      new Promise((resolve, reject) => {
+        const failAfterMs = store.state === "store-refuses" ? REFUSAL_MS : TIMEOUT_MS;
+        const cancelFailure = loop.after(failAfterMs, () =>
+          reject(new Error("the store does not answer")),
+        );
+        const execute = async () => {
+          const page = await log(claims, after);
+          this.#transmit("response", () => {
+            cancelFailure();
+            process.run(() => resolve(page));
+          });
+        };
+
+        store.calls += 1;
+        this.#transmit("request", () => {
+          if (store.state === "up") execute();
+          if (store.state === "store-freezes") store.afterOutage(execute);
+        });
+      });
   }
 
-  #run(generation: number, work: () => void): void {
-    if (generation !== this.#generation) return;
-    if (this.#paused === undefined) work();
-    else this.#paused.push(() => this.#run(generation, work));
+  #transmit(direction: Direction, onArrival: () => void): void {
+    const { time, network } = this.#options.store;
+    const travelUs = network.travelUs(this.#options.index, direction);
+    if (travelUs !== undefined) time.at(time.nowUs + travelUs, onArrival);
   }
 }

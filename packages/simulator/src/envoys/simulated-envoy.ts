@@ -1,5 +1,6 @@
-// A model of the rate limit quota filter of Envoy 1.40. It allows all requests of
-// a bucket before the first assignment, and none after an assignment has expired.
+// A model of the rate limit quota filter of Envoy 1.40. It keeps a token bucket for each key, reports their usage to
+// the quota service, and gets an assignment back: a rate and a capacity that are valid for some seconds.
+// It allows all requests of a key before the first assignment, and none after an assignment has expired.
 
 import { type Assignment, REPORT_MS, type Usage } from "tidegate-envoy-quota";
 import type { VirtualTime } from "../world/virtual-time.ts";
@@ -12,109 +13,137 @@ export interface EnvoyConnection {
 }
 
 interface EnvoyBucket {
+  /** Requests since the last report. */
   allowed: number;
   denied: number;
   reportedUs: number;
-  assignment?: Assignment;
+  /** Undefined until the first assignment. */
+  quota: EnvoyQuota | undefined;
+}
+
+interface EnvoyQuota {
+  assignment: Assignment;
   expiresUs: number;
   tokens: number;
   filledUs: number;
 }
 
 export class SimulatedEnvoy {
-  isStopped = false;
   readonly #time: VirtualTime;
   readonly #connect: () => EnvoyConnection | undefined;
   readonly #buckets = new Map<string, EnvoyBucket>();
   #connection: EnvoyConnection | undefined;
-  #isStarted = false;
+  /** An Envoy is idle until its first request. */
+  #state: "idle" | "reporting" | "stopped" = "idle";
 
+  /** @param connect opens a stream to the quota service. It returns undefined if no node is healthy. */
   constructor(time: VirtualTime, connect: () => EnvoyConnection | undefined) {
     this.#time = time;
     this.#connect = connect;
   }
 
-  /** Decides a request. Returns undefined if it passes because there is no assignment. */
-  allows(key: string): boolean | undefined {
-    const { nowUs } = this.#time;
+  get isStopped(): boolean {
+    return this.#state === "stopped";
+  }
+
+  /** Decides a request. If its key is "unassigned", the request passes without a limit. */
+  decide(key: string): "allowed" | "denied" | "unassigned" {
     const bucket = this.#buckets.get(key);
     if (bucket === undefined) {
-      if (!this.#isStarted) this.#tick();
-      this.#buckets.set(key, {
-        allowed: 1,
-        denied: 0,
-        reportedUs: nowUs,
-        expiresUs: 0,
-        tokens: 0,
-        filledUs: 0,
-      });
-      this.#report([key]);
-      return undefined;
+      this.#addBucket(key);
+      return "unassigned";
     }
-    const isAllowed = bucket.assignment && bucket.expiresUs > nowUs && this.#refill(bucket) >= 1;
-    if (isAllowed) bucket.tokens -= 1;
-    bucket[isAllowed === false ? "denied" : "allowed"] += 1;
-    return isAllowed;
+    if (bucket.quota === undefined) {
+      bucket.allowed += 1;
+      return "unassigned";
+    }
+
+    const outcome = this.#takeToken(bucket.quota) ? "allowed" : "denied";
+    bucket[outcome] += 1;
+    return outcome;
   }
 
-  /** Returns the rate in force for a key, per second; 0 without an assignment. */
+  /** Returns the rate in force for a key, per second; 0 without a valid assignment. */
   rateOf(key: string): number {
-    const bucket = this.#buckets.get(key);
-    return bucket?.assignment && bucket.expiresUs > this.#time.nowUs
-      ? bucket.assignment.perSecond
-      : 0;
+    const quota = this.#buckets.get(key)?.quota;
+    if (quota === undefined || quota.expiresUs <= this.#time.nowUs) return 0;
+    return quota.assignment.perSecond;
   }
 
+  /** Applies an assignment. Without one, the service has abandoned the key. */
   assign(key: string, assignment: Assignment | undefined): void {
-    if (assignment === undefined) this.#buckets.delete(key);
     const bucket = this.#buckets.get(key);
-    if (bucket === undefined || assignment === undefined) return;
-    const { nowUs } = this.#time;
-    const before = this.rateOf(key);
-    if (before !== assignment.perSecond) {
-      // A changed bucket is filled to the same part as the one before, in whole tokens.
-      const part = before === 0 ? 1 : this.#refill(bucket) / bucket.assignment!.capacity;
-      bucket.tokens = Math.floor(part * assignment.capacity);
-      bucket.filledUs = nowUs;
+    if (bucket === undefined || assignment === undefined) {
+      this.#buckets.delete(key);
+      return;
     }
-    bucket.assignment = assignment;
-    bucket.expiresUs = nowUs + 1e6 * assignment.seconds;
+
+    const { nowUs } = this.#time;
+    const rateBefore = this.rateOf(key);
+    const quota = bucket.quota ?? { assignment, expiresUs: 0, tokens: 0, filledUs: 0 };
+    if (rateBefore !== assignment.perSecond) {
+      // A changed bucket is as full as the one before, in whole tokens.
+      if (rateBefore !== 0) this.#refill(quota);
+      const fullness = rateBefore === 0 ? 1 : quota.tokens / quota.assignment.capacity;
+      quota.tokens = Math.floor(fullness * assignment.capacity);
+      quota.filledUs = nowUs;
+    }
+    bucket.quota = { ...quota, assignment, expiresUs: nowUs + 1e6 * assignment.seconds };
   }
 
   stop(): void {
-    this.isStopped = true;
+    this.#state = "stopped";
     this.#buckets.clear();
     this.#connection?.close();
   }
 
-  #refill(bucket: EnvoyBucket): number {
-    const { capacity, perSecond } = bucket.assignment!;
-    const { nowUs } = this.#time;
-    bucket.tokens = Math.min(
-      capacity,
-      bucket.tokens + (perSecond * (nowUs - bucket.filledUs)) / 1e6,
-    );
-    bucket.filledUs = nowUs;
-    return bucket.tokens;
+  /** The first request of a key is reported at once. */
+  #addBucket(key: string): void {
+    if (this.#state === "idle") {
+      this.#state = "reporting";
+      this.#reportPeriodically();
+    }
+    const bucket = { allowed: 1, denied: 0, reportedUs: this.#time.nowUs, quota: undefined };
+    this.#buckets.set(key, bucket);
+    this.#report(new Map([[key, bucket]]));
   }
 
-  /** Reports all buckets. A lost stream is replaced only now. */
-  #tick(): void {
+  #takeToken(quota: EnvoyQuota): boolean {
+    if (quota.expiresUs <= this.#time.nowUs) return false;
+
+    this.#refill(quota);
+    const hasToken = quota.tokens >= 1;
+    if (hasToken) quota.tokens -= 1;
+    return hasToken;
+  }
+
+  #refill(quota: EnvoyQuota): void {
+    const { capacity, perSecond } = quota.assignment;
+    const { nowUs } = this.#time;
+    quota.tokens = Math.min(capacity, quota.tokens + (perSecond * (nowUs - quota.filledUs)) / 1e6);
+    quota.filledUs = nowUs;
+  }
+
+  /** Envoy replaces a lost stream only when the next report is due. */
+  #reportPeriodically(): void {
     if (this.isStopped) return;
-    this.#isStarted = true;
+
     if (!this.#connection?.isOpen) this.#connection = this.#connect();
-    if (this.#buckets.size > 0) this.#report([...this.#buckets.keys()]);
-    this.#time.at(this.#time.nowUs + 1_000 * REPORT_MS, () => this.#tick());
+    if (this.#buckets.size > 0) this.#report(this.#buckets);
+    this.#time.at(this.#time.nowUs + 1_000 * REPORT_MS, () => this.#reportPeriodically());
   }
 
-  #report(keys: readonly string[]): void {
+  #report(buckets: ReadonlyMap<string, EnvoyBucket>): void {
     const { nowUs } = this.#time;
-    const usages = keys.map((key) => {
-      const bucket = this.#buckets.get(key)!;
-      const { allowed, denied, reportedUs } = bucket;
-      Object.assign(bucket, { allowed: 0, denied: 0, reportedUs: nowUs });
+    const usages = Array.from(buckets, ([key, { allowed, denied, reportedUs }]) => {
       return { bucket: key, allowed, denied, seconds: Math.floor((nowUs - reportedUs) / 1e6) };
     });
+
+    for (const bucket of buckets.values()) {
+      bucket.allowed = 0;
+      bucket.denied = 0;
+      bucket.reportedUs = nowUs;
+    }
     this.#connection?.report(usages);
   }
 }

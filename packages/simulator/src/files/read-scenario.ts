@@ -7,6 +7,7 @@ import {
   parsePart,
   refine,
   type Schema,
+  type SchemaProblem,
   section,
   sortProblems,
   withRun,
@@ -41,6 +42,8 @@ export function scenarioFile(load: LoadLog, note: (text: string) => void) {
   const withUnits = withRun<Schema<Scenario>>(written, (input, report) =>
     parsePart(written, input, (problem) => report({ ...problem, isValidInCode: false })),
   );
+
+  // The result stays as it is written. Completing it only finds the problems between its sections.
   return refine(withUnits, (scenario, report, isWrong) => {
     completeScenario(scenario, { report, isWrong });
   });
@@ -62,17 +65,23 @@ export function readScenario(
     maxValues: MAX_VALUES,
   });
   if (file.data === undefined) return { problems: file.problems };
+
   const notes: string[] = [];
   const schema = scenarioFile(load, (note) => notes.push(note));
-  const { value, problems } = parse(schema, file.data);
-  // Configurations often share their limits through an alias. A problem in those is reported once.
-  const seen = new Set<string>();
+  const parsed = parse(schema, file.data);
+
+  const problems = [...file.problems, ...locateOnce(parsed.problems, file)];
+  if (problems.length > 0) return { problems: sortProblems(problems) };
+  return { scenario: parsed.value!, notes };
+}
+
+/** Configurations often share their limits through an alias. A problem in those is reported once. */
+function locateOnce(problems: readonly SchemaProblem[], file: YamlFile): FileProblem[] {
+  const located = new Map<string, FileProblem>();
   for (const problem of problems) {
-    const { path, ...parts } = problem;
-    const identity = JSON.stringify([file.findPosition(path), path.at(-1), parts]);
-    if (!seen.has(identity)) file.problems.push(file.locate(problem));
-    seen.add(identity);
+    const { path, ...details } = problem;
+    const identity = JSON.stringify([file.findPosition(path), path.at(-1), details]);
+    if (!located.has(identity)) located.set(identity, file.locate(problem));
   }
-  if (file.problems.length > 0) return { problems: sortProblems(file.problems) };
-  return { scenario: value!, notes };
+  return [...located.values()];
 }

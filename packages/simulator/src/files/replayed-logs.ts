@@ -1,4 +1,4 @@
-// A stream of traffic in a file can name a log. Its requests replace it.
+// In a scenario file, a stream of traffic can name a log. Reading the file replaces that name with the requests.
 
 import { show } from "tidegate/internal/options";
 import {
@@ -11,8 +11,9 @@ import {
   whyUnreadable,
 } from "tidegate-schema";
 import type { LogFields } from "../logs/choose-fields.ts";
+import type { Log } from "../logs/log-reader.ts";
 import { remarksOn } from "../logs/log-warnings.ts";
-import { type Log, readLog } from "../logs/read-log.ts";
+import { readLog } from "../logs/read-log.ts";
 import { REQUESTS_EXPECTED, replayedRequest } from "../scenario/replay.ts";
 import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/streams.ts";
 
@@ -49,13 +50,17 @@ export function streamWithLog(load: LoadLog, note: (text: string) => void): Sche
         return stream;
       }
       if ("requests" in stream) report({ path: ["requests"], expected: "left out with a log" });
+
       const read = loadLog(() => load(log), fields);
       if ("wrong" in read) {
         report({ path: ["log"], wrong: `${show(log)} ${read.wrong}` });
         return { ...stream, requests: STAND_IN };
       }
+
       for (const remark of remarksOn(read, show(log))) note(remark);
-      return { ...(read.start && { start: read.start }), ...stream, requests: read.requests };
+      // A `start` in the stream takes precedence over the date of the log.
+      const dated = read.start ? { start: read.start, ...stream } : stream;
+      return { ...dated, requests: read.requests };
     },
   );
 }

@@ -2,7 +2,7 @@
 // name of a file, and "ms" a duration.
 
 import { addressKey, DEFAULT_IPV6_PREFIX, show } from "tidegate/internal/options";
-import { KEYS, lastOf, type SplitLine } from "./log-lines.ts";
+import { KEY_NAMES, lastHop, type SplitLine } from "./line-fields.ts";
 import { MIN_DATE_MS, parseInstant } from "./parse-instant.ts";
 
 /**
@@ -17,15 +17,23 @@ export interface LogFields {
   readonly cost?: string;
 }
 
-/** Its message follows the name of the log, as "has no requests" does. */
+export interface ChosenFields extends LogFields {
+  readonly time: string;
+  readonly key: string;
+  /** Without a key, only its IP address tells a request from the other messages of a server. */
+  readonly needsAddress: boolean;
+}
+
+/** Its message is the end of a sentence that begins with the name of the log, such as "has no requests". */
 export class RejectedLog extends Error {}
 
 export const NO_KEY = "none";
 const MAX_DATE_MS = Date.UTC(2100, 0);
 /** Bounds the work if the lines have ever new names. */
 const MAX_NAMES = 200;
+/** A field counts as rising if it rises more than this many times as often as it falls. */
 const RISES_PER_FALL = 3;
-const MAX_LISTED = 20;
+const MAX_LISTED_FIELDS = 20;
 const FILE_NAME =
   /\/.*\.[a-z]\w{1,4}$|\.(jpe?g|png|gif|webp|svg|pdf|txt|csv|json|html?|css|[jt]s|zip|gz|mp[34])(:\d+)*$/i;
 
@@ -33,64 +41,86 @@ type Sample = readonly SplitLine[];
 
 /** Returns the key of an IP address as the middleware counts it; undefined for other values. */
 export function toAddressKey(value: unknown): string | undefined {
-  return addressKey(String(lastOf(value)), DEFAULT_IPV6_PREFIX);
+  return addressKey(String(lastHop(value)), DEFAULT_IPV6_PREFIX);
 }
 
-/** @throws RejectedLog with the candidates, if the choice is ambiguous. */
-export function chooseFields(sample: Sample, given: LogFields, doubts: Set<string>) {
+/**
+ * Chooses the fields that the user has not named.
+ * @param doubts receives the choices that may be wrong, each as the end of a sentence about the log.
+ * @throws RejectedLog with the candidates, if a choice is ambiguous.
+ */
+export function chooseFields(sample: Sample, given: LogFields, doubts: Set<string>): ChosenFields {
   const key = given.key ?? chooseKey(sample, given, doubts);
   const requests = sample.filter(({ fields }) => key === NO_KEY || fields(key) !== undefined);
   const time = given.time ?? chooseTime(requests, { ...given, key });
+
   // An ID or an expiry date looks like a time too.
-  if (given.time === undefined && time !== "time" && time !== "ms")
+  if (given.time === undefined && time !== "time" && time !== "ms") {
     doubts.add(
       `has dates in ${show(time)}; if those are not the times of the requests, choose another field with --time`,
     );
+  }
   const withAddress = valuesOf(requests, "address").length;
-  if (given.key && key !== NO_KEY && withAddress > 0 && withAddress < requests.length)
+  if (given.key && key !== NO_KEY && withAddress > 0 && withAddress < requests.length) {
     doubts.add(
       "has lines without an IP address, which count as requests too; if they are other messages, filter them out",
     );
-  // Without a key, only its address tells a request from the other messages of a server.
-  return { key, time, needsAddress: key === NO_KEY && withAddress > 0 };
+  }
+  return { ...given, key, time, needsAddress: key === NO_KEY && withAddress > 0 };
 }
 
 function chooseKey(sample: Sample, given: LogFields, doubts: Set<string>): string {
   const names = listNames(sample, given);
-  const has = (name: string) => valuesOf(sample, name).length > 0;
-  const hasAddresses = (name: string) => isMostly(valuesOf(sample, name), toAddressKey);
-  // An address that never changes may be the server's own.
-  const changes = (name: string) => new Set(valuesOf(sample, name).map(toAddressKey)).size > 1;
-  const candidates = hasAddresses("address") ? ["address"] : [];
-  if (!candidates.some(changes))
-    candidates.push(...names.filter((name) => hasAddresses(name) && changes(name)));
-  const hasFiles = isMostly(valuesOf(sample, "key"), (value) => FILE_NAME.test(String(value)));
-  if (has("key") && !hasFiles && !candidates.some((name) => KEYS.includes(name)))
-    candidates.push("key");
-  if (candidates.length > 1) throw askFor("key", candidates, sample);
-  const [found = "address"] = candidates;
-  // Any string can be a key, so the choice is only certain if the time is the only other field.
-  if (found === "key" && names.filter((name) => name !== "cost").length > (given.time ? 1 : 2))
-    throw askFor("key", names, sample);
-  if (KEYS.includes(found)) return "key";
-  if (found !== "address")
+  const candidates = listKeyCandidates(sample, names);
+  if (candidates.length > 1) throw askForKey(candidates, sample);
+
+  const [chosen = "address"] = candidates;
+  // Unless the user has named it, one of the names is that of the time.
+  const timeFields = given.time ? 0 : 1;
+  // Any string can be a key, so the field "key" is only certain if the log has no other one that could be meant.
+  const possibleKeys = names.filter((name) => name !== "cost").length - timeFields;
+  if (chosen === "key" && possibleKeys > 1) throw askForKey(names, sample);
+  if (KEY_NAMES.includes(chosen)) return "key";
+
+  if (chosen !== "address") {
     doubts.add(
-      `has IP addresses in ${show(found)}; if those are not your callers, choose another key`,
+      `has IP addresses in ${show(chosen)}; if those are not your callers, choose another key`,
     );
-  if (has(found)) return found;
-  // One field is the time.
-  if (names.length > (given.time ? 0 : 1)) throw askFor("key", names, sample);
+  }
+  if (valuesOf(sample, chosen).length > 0) return chosen;
+
+  if (names.length > timeFields) throw askForKey(names, sample);
   doubts.add(
     "names no callers, so all its requests share one limit; if a field has them, choose it as the key",
   );
   return NO_KEY;
 }
 
+/** Returns the fields with IP addresses, and the field "key" unless it has the names of files. */
+function listKeyCandidates(sample: Sample, names: readonly string[]): string[] {
+  const hasAddresses = (name: string) => isMostly(valuesOf(sample, name), toAddressKey);
+  // An IP address that never changes may be the server's own.
+  const varies = (name: string) => new Set(valuesOf(sample, name).map(toAddressKey)).size > 1;
+
+  const candidates = hasAddresses("address") ? ["address"] : [];
+  if (!candidates.some(varies)) {
+    candidates.push(...names.filter((name) => hasAddresses(name) && varies(name)));
+  }
+
+  const keys = valuesOf(sample, "key");
+  const areFileNames = isMostly(keys, (value) => FILE_NAME.test(String(value)));
+  const isListed = candidates.some((name) => KEY_NAMES.includes(name));
+  if (keys.length > 0 && !areFileNames && !isListed) candidates.push("key");
+  return candidates;
+}
+
+/** A time is a date, or it counts from the start of the recording. */
 function chooseTime(sample: Sample, given: LogFields): string {
   const timesIn = (name: string) => valuesOf(sample, name).map(parseInstant);
   const hasDates = (name: string) =>
     isMostly(timesIn(name), (ms = 0) => ms >= MIN_DATE_MS && ms < MAX_DATE_MS);
   if (hasDates("time")) return "time";
+
   const names = listNames(sample, given);
   const relative = ["time", "ms"].filter(
     (name) => !hasDates(name) && isMostly(timesIn(name), (ms) => ms !== undefined),
@@ -99,31 +129,42 @@ function chooseTime(sample: Sample, given: LogFields): string {
     ...names.filter(hasDates),
     ...relative.filter((name) => isRising(timesIn(name))),
   ];
-  if (candidates.length > 1) throw askFor("time", candidates, sample);
-  if (candidates.length === 1 || relative.length === 0) return candidates[0] ?? "time";
+  if (candidates.length > 1) throw askForTime(candidates, sample);
+  if (candidates[0] !== undefined) return candidates[0];
+
+  // If no field looks like a time, each line will report that it lacks one.
+  const [notRising] = relative;
+  if (notRising === undefined) return "time";
   // If the only field that is left never changes, the log is a single burst.
-  if (names.length === 1 && new Set(timesIn(relative[0]!)).size === 1) return relative[0]!;
-  throw askFor("time", names, sample);
+  if (names.length === 1 && new Set(timesIn(notRising)).size === 1) return notRising;
+  throw askForTime(names, sample);
 }
 
 /** The time since the start of a recording rarely falls from one line to the next. A duration often does. */
 function isRising(times: readonly (number | undefined)[]): boolean {
-  const steps = times.slice(1).map((ms, index) => ms! - times[index]!);
+  // A step from or to an invalid time is NaN, which neither rises nor falls.
+  const steps = times.slice(1).map((ms, index) => Number(ms) - Number(times[index]));
   const rises = steps.filter((step) => step > 0).length;
-  return steps.length === 0 || rises > RISES_PER_FALL * steps.filter((step) => step < 0).length;
+  const falls = steps.filter((step) => step < 0).length;
+  return steps.length === 0 || rises > RISES_PER_FALL * falls;
 }
 
-function askFor(option: "key" | "time", names: readonly string[], sample: Sample): RejectedLog {
-  const list = names
-    .slice(0, MAX_LISTED)
-    .map((name) => `${name} (${show(valuesOf(sample, name)[0])})`);
-  const [subject, otherwise] =
-    option === "key"
-      ? ["caller", `; with --key ${NO_KEY}, all requests share one limit`]
-      : ["time", ""];
+function askForKey(names: readonly string[], sample: Sample): RejectedLog {
   return new RejectedLog(
-    `has no field that is clearly the ${subject}; choose one with --${option}: ${list.join(", ")}${otherwise}`,
+    `has no field that is clearly the caller; choose one with --key: ${listWithExamples(names, sample)}; ` +
+      `with --key ${NO_KEY}, all requests share one limit`,
   );
+}
+
+function askForTime(names: readonly string[], sample: Sample): RejectedLog {
+  return new RejectedLog(
+    `has no field that is clearly the time; choose one with --time: ${listWithExamples(names, sample)}`,
+  );
+}
+
+function listWithExamples(names: readonly string[], sample: Sample): string {
+  const listed = names.slice(0, MAX_LISTED_FIELDS);
+  return listed.map((name) => `${name} (${show(valuesOf(sample, name)[0])})`).join(", ");
 }
 
 /** Leaves out the fields that are already in use. */

@@ -13,25 +13,51 @@ export interface Entry {
   readonly cost: number;
 }
 
-/** Numbers in an entry. */
+/** An entry is stored as three numbers in a row, in the order of its fields. */
 const WIDTH = 3;
 const ENTRY_BYTES = WIDTH * Float64Array.BYTES_PER_ELEMENT;
 /** Entries in one read of the file. */
 const BLOCK_LENGTH = 1_024;
+/** Entries that are sorted in memory at once. */
 const RUN_LENGTH = 128 * BLOCK_LENGTH;
+
+/** The position of a merge in one sorted run. */
+interface RunCursor {
+  readonly run: number;
+  readonly rest: Iterator<Entry, undefined>;
+  head: Entry;
+}
 
 /** A stable sort that can be iterated more than once. A single run needs no file. */
 export class ExternalSort {
-  length = 0;
+  #length = 0;
+  /** The entries since the last full run. */
   readonly #unsorted = new Float64Array(WIDTH * RUN_LENGTH);
   #file: number | undefined;
 
+  get length(): number {
+    return this.#length;
+  }
+
   add({ atMs, caller, cost }: Entry): void {
-    const offset = WIDTH * (this.length++ % RUN_LENGTH);
+    const offset = WIDTH * (this.#length % RUN_LENGTH);
     this.#unsorted[offset] = atMs;
     this.#unsorted[offset + 1] = caller;
     this.#unsorted[offset + 2] = cost;
-    if (this.length % RUN_LENGTH !== 0) return;
+
+    this.#length += 1;
+    if (this.#length % RUN_LENGTH === 0) this.#saveRun();
+  }
+
+  [Symbol.iterator](): Generator<Entry> {
+    const savedRuns = Array.from({ length: Math.floor(this.#length / RUN_LENGTH) }, (_, run) =>
+      readEntries(this.#readBlocks(run)),
+    );
+    const lastRun = readEntries([this.#sortRun(this.#length % RUN_LENGTH)]);
+    return merge([...savedRuns, lastRun]);
+  }
+
+  #saveRun(): void {
     try {
       this.#file ??= openTemporaryFile();
       writeFileSync(this.#file, this.#sortRun(RUN_LENGTH));
@@ -41,37 +67,23 @@ export class ExternalSort {
     }
   }
 
-  *[Symbol.iterator](): Generator<Entry> {
-    const saved = Array.from({ length: Math.floor(this.length / RUN_LENGTH) }, (_, run) =>
-      this.#readRun(run),
-    );
-    const runs = [...saved, [this.#sortRun(this.length % RUN_LENGTH)]].map(readEntries);
-    const heads = runs.map((run) => run.next().value);
-    const compare = (a: number, b: number) => heads[a]!.atMs - heads[b]!.atMs || a - b;
-    const queue = [...runs.keys()].filter((run) => heads[run]).sort(compare);
-    while (queue.length > 0) {
-      const run = queue[0]!;
-      yield heads[run]!;
-      heads[run] = runs[run]!.next().value;
-      if (heads[run] === undefined) queue.shift();
-      // Few runs of a real log overlap, so the run stays near the front.
-      else
-        for (let at = 1; at < queue.length && compare(queue[at]!, run) < 0; at += 1)
-          [queue[at - 1], queue[at]] = [queue[at]!, run];
-    }
-  }
-
+  /** Returns a sorted copy of the first `length` unsorted entries. */
   #sortRun(length: number): Float64Array {
-    const numbers = this.#unsorted;
+    const unsorted = this.#unsorted;
     const offsets = Array.from({ length }, (_, index) => WIDTH * index);
-    offsets.sort((a, b) => numbers[a]! - numbers[b]!);
+    offsets.sort((a, b) => unsorted[a]! - unsorted[b]!);
+
     const sorted = new Float64Array(WIDTH * length);
-    for (let at = 0; at < sorted.length; at += 1)
-      sorted[at] = numbers[offsets[Math.floor(at / WIDTH)]! + (at % WIDTH)]!;
+    for (const [index, offset] of offsets.entries()) {
+      for (let field = 0; field < WIDTH; field += 1) {
+        sorted[WIDTH * index + field] = unsorted[offset + field]!;
+      }
+    }
     return sorted;
   }
 
-  *#readRun(run: number): Generator<Float64Array> {
+  /** Each block overwrites the one before. */
+  *#readBlocks(run: number): Generator<Float64Array> {
     const block = new Float64Array(WIDTH * BLOCK_LENGTH);
     for (let index = 0; index < RUN_LENGTH; index += BLOCK_LENGTH) {
       readSync(this.#file!, block, { position: ENTRY_BYTES * (run * RUN_LENGTH + index) });
@@ -80,10 +92,48 @@ export class ExternalSort {
   }
 }
 
+/** Merges sorted runs. A sorted list of cursors does the work of a heap, because few runs of a real log overlap. */
+function* merge(runs: readonly Iterator<Entry, undefined>[]): Generator<Entry> {
+  const cursors: RunCursor[] = [];
+  for (const [run, rest] of runs.entries()) {
+    const head = rest.next().value;
+    if (head !== undefined) cursors.push({ run, rest, head });
+  }
+  cursors.sort(compareCursors);
+
+  for (let first = cursors[0]; first !== undefined; first = cursors[0]) {
+    yield first.head;
+
+    const next = first.rest.next().value;
+    if (next === undefined) {
+      cursors.shift();
+    } else {
+      first.head = next;
+      moveBack(first, cursors);
+    }
+  }
+}
+
+/** Moves the first cursor back to its place in the sorted list. */
+function moveBack(first: RunCursor, cursors: RunCursor[]): void {
+  for (let index = 1; index < cursors.length; index += 1) {
+    const other = cursors[index]!;
+    if (compareCursors(first, other) < 0) return;
+    cursors[index - 1] = other;
+    cursors[index] = first;
+  }
+}
+
+/** At equal times the earlier run comes first, which keeps the sort stable. */
+function compareCursors(a: RunCursor, b: RunCursor): number {
+  return a.head.atMs - b.head.atMs || a.run - b.run;
+}
+
 function* readEntries(blocks: Iterable<Float64Array>): Generator<Entry, undefined> {
-  for (const block of blocks)
+  for (const block of blocks) {
     for (let at = 0; at < block.length; at += WIDTH)
       yield { atMs: block[at]!, caller: block[at + 1]!, cost: block[at + 2]! };
+  }
 }
 
 /** The file loses its name at once, so the system frees it when the process ends, even after a crash. */

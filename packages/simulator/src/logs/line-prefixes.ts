@@ -5,18 +5,25 @@ import { stripVTControlCharacters } from "node:util";
 const ISO_TIME = String.raw`\d{4}-\d\d-\d\dT\S+`;
 const TAG = String.raw`(?<source>[\w./-]+)(?:\[\d+\])?:`;
 
+function definePrefix(kind: string, pattern: string) {
+  return { kind, prefix: new RegExp(`^${pattern}`) };
+}
+
 /** A line can have several, in this order. */
 const PREFIXES = [
   // The name of a file, but not a virtual host with its port.
-  ["grep", String.raw`[\w./-]*[._]log\b[\w.-]*:(?!\d* )`],
-  ["syslog", String.raw`<\d+>1 \S+ \S+ (?<source>\S+) \S+ \S+ (?:-|\[.*?\]) `],
-  ["syslog", String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:\S+ )?${TAG} +`],
-  ["Docker Compose", String.raw`(?<source>[\w.-]+?)(?:[-_]\d+)? +\| `],
-  ["kubectl", String.raw`\[pod/[^/]+/(?<source>[^\]]+)\] `],
-  ["a pod's file", `${ISO_TIME} std(?:out|err) (?:F|(?<isPartial>P)) `],
+  definePrefix("grep", String.raw`[\w./-]*[._]log\b[\w.-]*:(?!\d* )`),
+  definePrefix("syslog", String.raw`<\d+>1 \S+ \S+ (?<source>\S+) \S+ \S+ (?:-|\[.*?\]) `),
+  definePrefix(
+    "syslog",
+    String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:\S+ )?${TAG} +`,
+  ),
+  definePrefix("Docker Compose", String.raw`(?<source>[\w.-]+?)(?:[-_]\d+)? +\| `),
+  definePrefix("kubectl", String.raw`\[pod/[^/]+/(?<source>[^\]]+)\] `),
+  definePrefix("a pod's file", `${ISO_TIME} std(?:out|err) (?:F|(?<isPartial>P)) `),
   // Docker and kubectl write nanoseconds. The lines of AWS begin with microseconds.
-  ["--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `],
-].map(([name, pattern]) => ({ kind: name!, prefix: new RegExp(`^${pattern}`) }));
+  definePrefix("--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `),
+];
 
 /** Most lines have none, and one test of all prefixes is faster than seven. */
 const ANY_PREFIX = new RegExp(
@@ -24,35 +31,52 @@ const ANY_PREFIX = new RegExp(
 );
 
 /** rsyslog's summary of equal lines. */
-const REPEATED = /^message repeated (\d{1,6}) times: \[ ?(.*)\]$/;
+const REPEATED = /^message repeated (?<times>\d{1,6}) times: \[ ?(?<line>.*)\]$/;
 
-/** For the lines of one log, in order. */
+interface UnwrappedLine {
+  /** The line as the server wrote it. */
+  readonly line: string;
+  /** How often it occurred. */
+  readonly times: number;
+  /** The service or container that wrote it. */
+  readonly source: string | undefined;
+}
+
+/** Takes the lines of one log, in order. */
 export class LinePrefixes {
   /** The kinds of prefixes so far. */
   readonly kinds = new Set<string>();
-  /** A runtime divides a long line. */
-  #partial = "";
+  /** A container runtime divides a long line into fragments. These are the ones before the last. */
+  #fragments = "";
 
-  /** Returns the server's own line, how often it occurred, and the service or container that wrote it. */
-  remove(text: string): { line: string; times: number; source: string | undefined } {
-    let line = this.#readDockerJson(text.includes("\x1b") ? stripVTControlCharacters(text) : text);
+  /** Returns undefined for a fragment that a later line completes. */
+  remove(text: string): UnwrappedLine | undefined {
+    const colourless = text.includes("\x1b") ? stripVTControlCharacters(text) : text;
+    let line = this.#readDockerJson(colourless);
     let source: string | undefined;
-    for (const { kind, prefix } of ANY_PREFIX.test(line) ? PREFIXES : []) {
-      const found = prefix.exec(line);
-      if (found === null) continue;
+
+    const candidates = ANY_PREFIX.test(line) ? PREFIXES : [];
+    for (const { kind, prefix } of candidates) {
+      const match = prefix.exec(line);
+      if (match === null) continue;
+
       this.kinds.add(kind);
-      source = found.groups?.source ?? source;
-      line = line.slice(found[0].length);
-      if (!found.groups?.isPartial) continue;
-      this.#partial += line;
-      return { line, times: 0, source };
+      source = match.groups?.source ?? source;
+      line = line.slice(match[0].length);
+      if (match.groups?.isPartial) {
+        this.#fragments += line;
+        return undefined;
+      }
     }
-    line = this.#partial + line;
-    this.#partial = "";
-    const repeated = REPEATED.exec(line);
-    return { line: repeated?.[2] ?? line, times: Number(repeated?.[1] ?? 1), source };
+    line = this.#fragments + line;
+    this.#fragments = "";
+
+    const repeated = REPEATED.exec(line)?.groups;
+    const times = Number(repeated?.times ?? 1);
+    return times === 0 ? undefined : { line: repeated?.line ?? line, times, source };
   }
 
+  /** Docker's own log file wraps each line in a JSON object. */
   #readDockerJson(text: string): string {
     if (!text.startsWith('{"log":"')) return text;
     try {

@@ -24,22 +24,25 @@ export async function* unpack(chunks: AsyncGenerator<Uint8Array>): AsyncGenerato
   yield* isGzip(first) ? pipeline(all, createGunzip(), () => {}) : all();
 }
 
-/** Calls `onLine` for each line that is not blank. */
+/** Returns a sink for chunks of bytes. It calls `onLine` for each line that is not blank. */
 export function splitLines(onLine: (line: string, number: number) => void) {
   let rest = Buffer.alloc(0);
   let number = 0;
   const write = (chunk: Uint8Array) => {
     const bytes = Buffer.concat([rest, chunk]);
     const end = bytes.lastIndexOf(LINE_FEED);
-    for (let line of end < 0 ? [] : decodeLines(bytes.subarray(0, end))) {
+    const lines = end < 0 ? [] : decodeLines(bytes.subarray(0, end));
+    for (let line of lines) {
       if (line.startsWith("\ufeff")) line = line.slice(1);
       if (line.endsWith("\r")) line = line.slice(0, -1);
       number += 1;
       if (line.trim() !== "") onLine(line, number);
     }
+
     rest = bytes.subarray(end + 1);
-    if (rest.length > MAX_LINE_BYTES)
+    if (rest.length > MAX_LINE_BYTES) {
       throw new Error(`line ${number + 1} is longer than ${MAX_LINE_BYTES} bytes`);
+    }
   };
   return { write, end: () => write(Uint8Array.of(LINE_FEED)) };
 }

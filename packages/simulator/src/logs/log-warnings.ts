@@ -5,15 +5,15 @@ import { formatNumber, show } from "tidegate/internal/options";
 import { formatCount, formatShare } from "../reports/format-counts.ts";
 import { formatLength, formatPeriod } from "../reports/log-times.ts";
 import { sum } from "../world/sums.ts";
-import type { Log } from "./read-log.ts";
+import type { Log } from "./log-reader.ts";
 
 /** With fewer requests, any distribution of callers is plausible. */
-const MANY = 100;
-/** IP addresses look like proxies if so few of them send this share of the requests. */
+const MIN_REQUESTS = 100;
+/** IP addresses look like proxies if so few of them send nearly all requests. */
 const MAX_PRIVATE_PROXIES = 16;
 const MAX_PUBLIC_PROXIES = 4;
-const MAX = 0.9;
-const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
+const NEARLY_ALL = 0.9;
+const PRIVATE_ADDRESS = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
 /** Source: https://www.cloudflare.com/ips/. Its Workers also call sites that it does not serve. */
 const CLOUDFLARE = `173.245.48.0/20 103.21.244.0/22 103.22.200.0/22 103.31.4.0/22 141.101.64.0/18 108.162.192.0/18
   190.93.240.0/20 188.114.96.0/20 197.234.240.0/22 198.41.128.0/17 162.158.0.0/15 104.16.0.0/13 104.24.0.0/14
@@ -40,38 +40,65 @@ export function describeLog(log: Log): string[] {
  * @internal
  */
 export function* remarksOn(log: Log, name: string): Generator<string> {
-  if (log.skipped > 0)
+  if (log.skipped > 0) {
     yield `${log.skipped} of ${log.lines} lines of ${name} are skipped; ${log.firstSkipped}`;
+  }
   for (const doubt of log.doubts) yield `${name} ${doubt}`;
+
   const total = log.requests.length;
-  if (total <= MANY) return;
-  const [firstKey] = log.callers.keys();
-  if (log.callers.size >= MAX * total)
+  if (total <= MIN_REQUESTS) return;
+
+  if (log.callers.size >= NEARLY_ALL * total) {
+    const [firstKey] = log.callers.keys();
     yield `nearly every request of ${name} has a key of its own, such as ${show(firstKey)}; check the key`;
-  const addresses = [...log.callers]
-    .filter(([key]) => isIP(addressOf(key)))
-    .sort((a, b) => b[1] - a[1]);
-  const requestsOf = (callers: typeof addresses) => sum(callers.map(([, count]) => count));
-  const shareOf = (callers: typeof addresses) =>
-    `${formatShare(requestsOf(callers), total)} of the requests of ${name} come from`;
-  const proxies = [
-    addresses.filter(([key]) => PRIVATE.test(key)).slice(0, MAX_PRIVATE_PROXIES),
-    addresses.slice(0, MAX_PUBLIC_PROXIES),
-  ].find((callers) => requestsOf(callers) >= MAX * total);
-  const ranges = listRanges(CLOUDFLARE);
-  const edges = addresses.filter(([key]) => ranges.check(addressOf(key), familyOf(key)));
-  if (requestsOf(edges) >= CLOUDFLARE_SHARE * total)
-    yield `${shareOf(edges)} Cloudflare's proxies, which are not your callers; ${REMEDY}`;
-  else if (proxies !== undefined)
-    yield `${shareOf(proxies)} ${proxies.map(([key]) => key).join(" or ")}; if that is a proxy, ${REMEDY}`;
+  }
+  yield* remarksOnProxies(log, name);
 }
 
-const addressOf = (range: string) => range.split("/", 1)[0]!;
-const familyOf = (range: string) => (range.includes(":") ? "ipv6" : "ipv4");
+/** If a server logs the IP addresses of its proxies, the replay puts all their clients under one limit. */
+function* remarksOnProxies(log: Log, name: string): Generator<string> {
+  const total = log.requests.length;
+  const byRequests = Array.from(log.callers, ([key, requests]) => ({ key, requests }))
+    .filter(({ key }) => isIP(addressOf(key)))
+    .sort((a, b) => b.requests - a.requests);
+  const requestsOf = (callers: typeof byRequests) => sum(callers.map(({ requests }) => requests));
+  const describeShare = (callers: typeof byRequests) =>
+    `${formatShare(requestsOf(callers), total)} of the requests of ${name} come from`;
+
+  const cloudflareRanges = listRanges(CLOUDFLARE);
+  const cloudflare = byRequests.filter(({ key }) =>
+    cloudflareRanges.check(addressOf(key), familyOf(key)),
+  );
+  if (requestsOf(cloudflare) >= CLOUDFLARE_SHARE * total) {
+    yield `${describeShare(cloudflare)} Cloudflare's proxies, which are not your callers; ${REMEDY}`;
+    return;
+  }
+
+  const busiestPrivate = byRequests
+    .filter(({ key }) => PRIVATE_ADDRESS.test(key))
+    .slice(0, MAX_PRIVATE_PROXIES);
+  const busiest = byRequests.slice(0, MAX_PUBLIC_PROXIES);
+  const proxies = [busiestPrivate, busiest].find(
+    (callers) => requestsOf(callers) >= NEARLY_ALL * total,
+  );
+  if (proxies !== undefined) {
+    yield `${describeShare(proxies)} ${proxies.map(({ key }) => key).join(" or ")}; if that is a proxy, ${REMEDY}`;
+  }
+}
+
+/** The key of an IPv6 caller is a range, such as "2001:db8::/64". */
+function addressOf(range: string): string {
+  return range.split("/", 1)[0]!;
+}
+
+function familyOf(range: string): "ipv4" | "ipv6" {
+  return range.includes(":") ? "ipv6" : "ipv4";
+}
 
 function listRanges(text: string): BlockList {
   const ranges = new BlockList();
-  for (const range of text.split(/\s+/))
+  for (const range of text.split(/\s+/)) {
     ranges.addSubnet(addressOf(range), Number(range.split("/")[1]), familyOf(range));
+  }
   return ranges;
 }

@@ -1,117 +1,159 @@
 // Collects the requests of a log in any order, and returns them in the order of time.
+//
+// Most logs have only whole seconds. Replayed as they are, all callers would arrive at the same instant. So each caller
+// gets a fixed position within the second, and its requests of one second are spread over a short time from there.
 
 import { ownCopy } from "tidegate/internal/options";
 import type { ReplayedRequest } from "../scenario/replay.ts";
 import { type Entry, ExternalSort } from "./external-sort.ts";
 
-/** If a log has whole seconds, the requests of a caller in one second arrive within this time, as those of a page. */
+const SECOND_MS = 1_000;
+/** By default, the requests of a caller in one second arrive within this time, like those for one web page. */
 const BURST_MS = 20;
+/** Its multiples, modulo 1, fill the range from 0 to 1 evenly. */
+const GOLDEN_RATIO = 0.618_034;
 
 export type LoggedRequest = Required<ReplayedRequest>;
 
-interface Caller {
+export interface SortedRequests {
+  /** Time of the first request, in milliseconds since the epoch. The times of the requests count from it. */
+  readonly startMs: number;
+  /** Time from the first request to the last. */
+  readonly durationMs: number;
+  readonly hasWholeSeconds: boolean;
+  readonly requests: Iterable<LoggedRequest> & { readonly length: number };
+  /** Returns the requests of some callers. With "evenly", those in one whole second are spread over all of it. */
+  requestsOf(keys: ReadonlySet<string>, spread?: "evenly"): Iterable<LoggedRequest>;
+  /** The number of requests by key. */
+  readonly callers: ReadonlyMap<string, number>;
+}
+
+interface LoggedCaller {
   readonly key: string;
-  requests: number;
   readonly index: number;
+  requests: number;
   firstMs: number;
-  /** Its position in each second, from 0 to 1, so that callers neither arrive together nor change their pace. */
+  /** Its position in each second, from 0 to 1. */
   phase: number;
-  /** Its requests in the second that is being spread, and how many of them have their time already. */
+  /** Scratch space, which spares a map for each second: its requests in that second, and those with a time so far. */
   inSecond: number;
   placed: number;
 }
 
 export class LoggedRequests {
-  hasWholeMinutes = true;
   #hasWholeSeconds = true;
+  #hasWholeMinutes = true;
   #startMs = Number.POSITIVE_INFINITY;
   /** The entries with the latest time. */
-  #last: Entry[] = [];
+  #latest: Entry[] = [];
   readonly #entries = new ExternalSort();
-  readonly #callers: Caller[] = [];
-  readonly #byKey = new Map<string, Caller>();
-
-  add({ atMs, key, cost }: LoggedRequest): void {
-    let caller = this.#byKey.get(key);
-    if (caller === undefined) {
-      const index = this.#callers.length;
-      // A slice would keep its whole line in memory.
-      caller = {
-        key: ownCopy(key),
-        index,
-        requests: 0,
-        firstMs: atMs,
-        phase: 0,
-        inSecond: 0,
-        placed: 0,
-      };
-      this.#callers.push(caller);
-      this.#byKey.set(caller.key, caller);
-    }
-    caller.requests += 1;
-    caller.firstMs = Math.min(caller.firstMs, atMs);
-    const entry = { atMs, caller: caller.index, cost };
-    this.#entries.add(entry);
-    const lastMs = this.#last[0]?.atMs ?? atMs;
-    if (atMs > lastMs) this.#last = [entry];
-    else if (atMs === lastMs) this.#last.push(entry);
-    this.#startMs = Math.min(this.#startMs, Math.floor(atMs));
-    this.#hasWholeSeconds &&= atMs % 1_000 === 0;
-    this.hasWholeMinutes &&= atMs % 60_000 === 0;
-  }
+  readonly #callers: LoggedCaller[] = [];
+  readonly #callersByKey = new Map<string, LoggedCaller>();
 
   get length(): number {
     return this.#entries.length;
   }
 
-  /** Call it once, after the last request. */
-  finish() {
-    this.#byKey.clear();
-    // The order of the files must not change the result.
+  get hasWholeMinutes(): boolean {
+    return this.#hasWholeMinutes;
+  }
+
+  add({ atMs, key, cost }: LoggedRequest): void {
+    const caller = this.#callersByKey.get(key) ?? this.#addCaller(key, atMs);
+    caller.requests += 1;
+    caller.firstMs = Math.min(caller.firstMs, atMs);
+
+    const entry = { atMs, caller: caller.index, cost };
+    this.#entries.add(entry);
+    const latestMs = this.#latest[0]?.atMs ?? atMs;
+    if (atMs > latestMs) this.#latest = [entry];
+    else if (atMs === latestMs) this.#latest.push(entry);
+
+    this.#startMs = Math.min(this.#startMs, Math.floor(atMs));
+    this.#hasWholeSeconds &&= atMs % SECOND_MS === 0;
+    this.#hasWholeMinutes &&= atMs % (60 * SECOND_MS) === 0;
+  }
+
+  /** Call it once, after the last request. There must be at least one. */
+  finish(): SortedRequests {
+    this.#callersByKey.clear();
+    // Phases follow the order of arrival, because the order of the files must not change the result.
     const byArrival = this.#callers.toSorted((a, b) => a.firstMs - b.firstMs);
-    // Multiples of the golden ratio fill a range evenly.
-    for (const [rank, caller] of byArrival.entries()) caller.phase = (rank * 0.618_034) % 1;
+    for (const [rank, caller] of byArrival.entries()) caller.phase = (rank * GOLDEN_RATIO) % 1;
+
     return {
       startMs: this.#startMs,
-      durationMs: this.#spread(this.#last, BURST_MS).at(-1)!.atMs,
+      durationMs: this.#spread(this.#latest, BURST_MS).at(-1)!.atMs,
       hasWholeSeconds: this.#hasWholeSeconds,
       requests: { length: this.length, [Symbol.iterator]: () => this.#replay(BURST_MS) },
-      requestsOf: (keys: ReadonlySet<string>, spread?: "evenly") =>
-        this.#replay(
-          spread ? 1_000 : BURST_MS,
-          this.#callers.map(({ key }) => keys.has(key)),
-        ),
+      requestsOf: (keys, spread) => {
+        const isChosen = this.#callers.map(({ key }) => keys.has(key));
+        return this.#replay(spread === "evenly" ? SECOND_MS : BURST_MS, isChosen);
+      },
       callers: new Map(byArrival.map(({ key, requests }) => [key, requests])),
     };
   }
 
-  /** @param isChosen by the index of a caller. Default: all callers. */
-  *#replay(spanMs: number, isChosen?: readonly boolean[]): Generator<LoggedRequest> {
-    let group: Entry[] = [];
-    for (const entry of this.#entries) {
-      if (isChosen?.[entry.caller] === false) continue;
-      if (group.length > 0 && entry.atMs !== group[0]!.atMs) {
-        yield* this.#spread(group, spanMs);
-        group = [];
-      }
-      group.push(entry);
-    }
-    if (group.length > 0) yield* this.#spread(group, spanMs);
+  #addCaller(key: string, firstMs: number): LoggedCaller {
+    const caller = {
+      // The key is a slice of its line, which it would keep in memory.
+      key: ownCopy(key),
+      index: this.#callers.length,
+      requests: 0,
+      firstMs,
+      phase: 0,
+      inSecond: 0,
+      placed: 0,
+    };
+    this.#callers.push(caller);
+    this.#callersByKey.set(caller.key, caller);
+    return caller;
   }
 
-  /** If the log has whole seconds, spreads the requests that each caller has in this second over `spanMs`. */
-  #spread(group: readonly Entry[], spanMs: number): LoggedRequest[] {
-    const atMs = group[0]!.atMs - this.#startMs;
-    if (!this.#hasWholeSeconds)
-      return group.map(({ caller, cost }) => ({ atMs, key: this.#callers[caller]!.key, cost }));
-    for (const { caller } of group) this.#callers[caller]!.inSecond += 1;
-    const spread = group.map((entry) => {
-      const caller = this.#callers[entry.caller]!;
-      const fromMs = atMs + Math.floor(caller.phase * (1_000 - spanMs));
-      const offsetMs = (spanMs * caller.placed++) / caller.inSecond;
-      if (caller.placed === caller.inSecond) caller.placed = caller.inSecond = 0;
-      return { atMs: fromMs + offsetMs, key: caller.key, cost: entry.cost };
-    });
-    return spread.sort((a, b) => a.atMs - b.atMs);
+  /** @param isChosen by the index of a caller. Default: all callers. */
+  *#replay(spanMs: number, isChosen?: readonly boolean[]): Generator<LoggedRequest> {
+    let simultaneous: Entry[] = [];
+    for (const entry of this.#entries) {
+      if (isChosen && !isChosen[entry.caller]) continue;
+      if (simultaneous.length > 0 && entry.atMs !== simultaneous[0]?.atMs) {
+        yield* this.#spread(simultaneous, spanMs);
+        simultaneous = [];
+      }
+      simultaneous.push(entry);
+    }
+    yield* this.#spread(simultaneous, spanMs);
+  }
+
+  /** Turns entries of the same time into requests. With whole seconds, those of a caller are spread over `spanMs`. */
+  #spread(entries: readonly Entry[], spanMs: number): LoggedRequest[] {
+    if (!this.#hasWholeSeconds) {
+      return entries.map((entry) => {
+        return {
+          atMs: entry.atMs - this.#startMs,
+          key: this.#callerOf(entry).key,
+          cost: entry.cost,
+        };
+      });
+    }
+
+    for (const entry of entries) this.#callerOf(entry).inSecond += 1;
+    const requests: LoggedRequest[] = [];
+    for (const entry of entries) {
+      const caller = this.#callerOf(entry);
+      const fromMs = entry.atMs - this.#startMs + Math.floor(caller.phase * (SECOND_MS - spanMs));
+      const atMs = fromMs + (spanMs * caller.placed) / caller.inSecond;
+      requests.push({ atMs, key: caller.key, cost: entry.cost });
+
+      caller.placed += 1;
+      if (caller.placed === caller.inSecond) {
+        caller.placed = 0;
+        caller.inSecond = 0;
+      }
+    }
+    return requests.sort((a, b) => a.atMs - b.atMs);
+  }
+
+  #callerOf(entry: Entry): LoggedCaller {
+    return this.#callers[entry.caller]!;
   }
 }

@@ -1,7 +1,9 @@
 // Parses the timestamps in logs.
 
 const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+/** "2026-01-31T12:00:00.5+01:00". The seconds and the offset are optional. */
 const ISO = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d(?:[.,]\d{1,9})?))?\s?(Z|[+-]\d\d:?\d\d)?$/i;
+/** The Common Log Format: "31/Jan/2026:12:00:00 +0100". */
 const COMMON = /^(\d\d)\/([A-Z][a-z]{2})\/(\d{4}):(\d\d:\d\d):(\d\d(?:\.\d+)?)(?: ([+-]\d{4}))?$/;
 const NUMBER = /^\d{1,19}(\.\d+)?$/;
 
@@ -13,7 +15,7 @@ export const INSTANTS =
   'such as "2026-01-31T12:00:00.5Z", "31/Jan/2026:12:00:00 +0000", or seconds, milliseconds, microseconds or ' +
   "nanoseconds since 1970";
 
-/** Neighbouring lines of a busy log mostly have the same timestamp. */
+/** Neighbouring lines of a busy log mostly have the same timestamp, so the last result is cached. */
 let last: { text?: string; ms?: number | undefined } = {};
 
 /**
@@ -29,16 +31,18 @@ export function parseInstant(value: unknown): number | undefined {
 
 function fromText(text: string): number | undefined {
   if (NUMBER.test(text)) return fromNumber(Number(text));
+
   const iso = ISO.exec(text);
   if (iso !== null) {
     const [, date, time, seconds = "0", offset = "Z"] = iso;
     return fromMinute(`${date}T${time}${offset}`, seconds.replace(",", "."));
   }
+
   const common = COMMON.exec(text);
   if (common === null) return undefined;
-  const [, day, name, year, time, seconds, offset = "Z"] = common;
-  const month = `${MONTHS.indexOf(name!) + 1}`.padStart(2, "0");
-  return fromMinute(`${year}-${month}-${day}T${time}${offset}`, seconds!);
+  const [, day, monthName = "", year, time, seconds = "", offset = "Z"] = common;
+  const month = `${MONTHS.indexOf(monthName) + 1}`.padStart(2, "0");
+  return fromMinute(`${year}-${month}-${day}T${time}${offset}`, seconds);
 }
 
 /** Returns the offset of a timestamp from UTC, such as "+01:00"; "Z" if it has none. */

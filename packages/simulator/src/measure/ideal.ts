@@ -3,21 +3,21 @@
 import { createLimiter, type Decision } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
-import { createSeededRandom } from "../world/seeded-random.ts";
+import { createSeededRandom, STREAMS } from "../world/seeded-random.ts";
 import { SimulatedBackend } from "../world/simulated-backend.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { createLoop, type VirtualTime } from "../world/virtual-time.ts";
 import type { RunSetup } from "./run-setup.ts";
 
-/** Creates a function that decides a request. Without a backend, it calls `decided` before it returns. */
+/** Creates a function that decides a request. Without a backend, it calls `onDecision` before it returns. */
 export function createIdeal(
   { scenario, configuration }: RunSetup,
   time: VirtualTime,
-  decided: (request: SimulatedRequest, decision: Decision) => void,
+  onDecision: (request: SimulatedRequest, decision: Decision) => void,
 ): (request: SimulatedRequest) => void {
   const { limits, plans = {}, overrides, blockFor } = configuration.options;
   const clock = { now: () => time.nowUs };
-  const random = createSeededRandom(scenario.seed, 2);
+  const random = createSeededRandom(scenario.seed, STREAMS.idealLimiter);
   const loop = createLoop(time, (callback) => callback());
   const limiter = createLimiter({
     policies: {
@@ -27,16 +27,17 @@ export function createIdeal(
     clock,
     internal: { timer: loop, scheduler: loop },
   });
+
   const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
   return (request) => {
     if (backend === undefined) {
-      decided(request, limiter.checkNow(toCheckRequest(request))!);
+      onDecision(request, limiter.checkNow(toCheckRequest(request))!);
       return;
     }
-    void limiter.reserve(toCheckRequest(request), { ttl: backend.ttl }).then((reservation) => {
-      decided(request, reservation);
+    limiter.reserve(toCheckRequest(request), { ttl: backend.ttl }).then((reservation) => {
+      onDecision(request, reservation);
       if (!reservation.allowed) return;
-      backend.serve(reservation, request.traffic, (use) => use(limiter));
+      backend.serve(reservation, request.traffic, (settle) => settle(limiter));
     });
   };
 }

@@ -32,7 +32,11 @@ export class LatencyHistogram {
   }
 
   report(): LatencyReport {
-    const [p50, p99, p999] = [0.5, 0.99, 0.999].map((share) => this.#quantileMs(share));
-    return { p50: p50!, p99: p99!, p999: p999!, max: this.#maxUs / 1_000 };
+    return {
+      p50: this.#quantileMs(0.5),
+      p99: this.#quantileMs(0.99),
+      p999: this.#quantileMs(0.999),
+      max: this.#maxUs / 1_000,
+    };
   }
 }

@@ -24,9 +24,11 @@ export async function replayExactly(
 /** Like `replayExactly`, without the time and memory for a whole report. */
 export async function countDenials(setup: RunSetup, requests: Iterable<ReplayedRequest>) {
   const time = new VirtualTime(setup.startUs);
-  let [decided, denied] = [0, 0];
+  let decided = 0;
+  let denied = 0;
   const decide = createIdeal(setup, time, ({ atUs }, { allowed }) => {
-    if (decided++ % PROGRESS_STEPS === 0) setup.progress?.(atUs / setup.scenario.durationUs);
+    if (decided % PROGRESS_STEPS === 0) setup.progress?.(atUs / setup.scenario.durationUs);
+    decided += 1;
     if (!allowed) denied += 1;
   });
   await play(setup, time, requests, decide);

@@ -1,12 +1,12 @@
-// The setup of all checks: one configuration in a scenario.
+// The input of one run: a configuration in a scenario.
 
 import type { CheckedConfiguration } from "../scenario/configurations.ts";
 import type { CheckedScenario } from "../scenario/scenario.ts";
 
-/** A configuration in a scenario. `startUs` is the start of the traffic. */
 export interface RunSetup {
   readonly scenario: CheckedScenario;
   readonly configuration: CheckedConfiguration;
+  /** The start of the traffic, in virtual time. */
   readonly startUs: number;
   /** Whether the configuration is the ideal itself, so that no node has to answer. */
   readonly isIdeal?: boolean;

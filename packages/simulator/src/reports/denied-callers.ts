@@ -6,9 +6,10 @@ import { formatLength, formatTime } from "./log-times.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 export function describeDenied({ denied, requests, keys }: ConfigurationReport): string {
-  const say = (part: number, all: number, noun: string) =>
+  const formatOutOf = (part: number, all: number, noun: string) =>
     `${formatNumber(part)} of ${formatCount(all, noun)} (${formatShare(part, all)})`;
-  return `Denied: ${say(denied.requests, requests, "request")}, from ${say(denied.keys, keys, "caller")}`;
+  const callers = formatOutOf(denied.keys, keys, "caller");
+  return `Denied: ${formatOutOf(denied.requests, requests, "request")}, from ${callers}`;
 }
 
 /** Returns a sentence about the interval with the most denials; none without denials. */
@@ -35,7 +36,8 @@ export function listDenied(
       formatTime(report, firstMs),
       formatTime(report, lastMs),
     ]);
-  if (denied.keys > rows.length)
+  if (denied.keys > rows.length) {
     rows.push([`and ${formatNumber(denied.keys - rows.length)} more`, "", "", ""]);
+  }
   return rows.length === 0 ? [] : [["Caller", "Denied", "First denial", "Last denial"], ...rows];
 }

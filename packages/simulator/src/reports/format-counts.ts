@@ -15,10 +15,10 @@ export function formatUnits(units: number): string {
 
 /** See ConfigurationReport.limits. */
 export function describeLimits({ limits, plans = {}, overrides = [] }: PolicyOptions): string[] {
-  const say = (list: readonly Limit[]) => list.map(describeLimit).join("; ");
+  const describe = (list: readonly Limit[]) => list.map(describeLimit).join("; ");
   return [
-    `Limits: ${say(limits)}`,
-    ...Object.entries(plans).map(([plan, planLimits]) => `Plan ${plan}: ${say(planLimits)}`),
+    `Limits: ${describe(limits)}`,
+    ...Object.entries(plans).map(([plan, planLimits]) => `Plan ${plan}: ${describe(planLimits)}`),
     ...(overrides.length === 0 ? [] : [formatCount(overrides.length, "override")]),
   ];
 }

@@ -1,27 +1,24 @@
-// Draws the chart of one configuration: requested, allowed and ideal units over time, and the faults.
+// Draws the chart of one configuration as SVG: requested, allowed and ideal units over time, and the faults.
+// page-style.ts has the classes.
 
-import { DAY_MS } from "../scenario/shared-schemas.ts";
+import { createTicks, createTimeTicks } from "./chart-ticks.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
-import { formatLength, formatTime, localMs } from "./log-times.ts";
-import type { ConfigurationReport, Report } from "./report.ts";
+import { formatLength, formatTime } from "./log-times.ts";
+import type { ConfigurationReport, Report, Timeline } from "./report.ts";
 
-const LEFT = 62;
-const RIGHT = 12;
-const TOP = 26;
-const BOTTOM = 28;
+/** In SVG units, like all lengths here. */
+const MARGIN = { left: 62, right: 12, top: 26, bottom: 28 };
 const PLOT_HEIGHT = 196;
-
+const LABEL_GAP = 8;
+const TIME_LABEL_WIDTH = 70;
+const MAX_TIME_TICKS = 10;
+const RATE_TICKS = 4;
+/** The plot reaches a little above the highest rate. */
+const HEADROOM = 1.05;
 /** If the highest requested rate is more than this many times the other rates, the chart cuts it off. */
-const ASKED_SHOWN = 1.5;
-
-/** Returns the highest rate to show, in units per second. All charts of a report have this scale. */
-export function highestRate({ configurations, durationMs }: Report): number {
-  const lines = configurations.map(({ timeline }) => linesOfTime(timeline, durationMs));
-  const answered = Math.max(...lines.flatMap(({ allowed, ideal }) => [...allowed, ...ideal])) || 1;
-  const asked = Math.max(...lines.flatMap((line) => line.asked));
-  return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
-}
+const MAX_REQUESTED_FACTOR = 1.5;
+const STREAM_COLOURS = 6;
 
 export interface ChartOptions {
   /** Unique in the page. */
@@ -29,187 +26,163 @@ export interface ChartOptions {
   /** In pixels, at the full size of its text. */
   readonly width: number;
   /** The result of `highestRate`. */
-  readonly max: number;
+  readonly maxRate: number;
 }
 
-/** Returns the chart as SVG. */
+/** One interval of the timeline. Its rates are in units per second. */
+interface ChartInterval {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  readonly requested: number;
+  readonly allowed: number;
+  readonly ideal: number;
+  /** The allowed rate of each stream. */
+  readonly streams: readonly number[];
+}
+
+type Series = "requested" | "allowed" | "ideal";
+
+interface ScaledPlot extends Plot {
+  /** Returns the y coordinate of a rate. */
+  readonly y: (rate: number) => number;
+}
+
 export function drawChart(
   report: Report,
-  configuration: ConfigurationReport,
-  { id, width, max }: ChartOptions,
+  { timeline, name }: ConfigurationReport,
+  { id, width, maxRate }: ChartOptions,
 ): string {
-  const right = width - RIGHT;
   const { durationMs, faults } = report;
-  const { timeline, name } = configuration;
-  const x = (ms: number) => round(LEFT + ((right - LEFT) * ms) / durationMs);
-  const names = placeNames(faults, { left: LEFT, right, x });
-  const top = TOP + NAMES_HEIGHT * Math.max(linesOf(names) - 1, 0);
-  const height = top + PLOT_HEIGHT + BOTTOM;
-  const highest = max * 1.05;
-  const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / highest));
-  const label = `${name}: allowed and ideal units per second over ${formatLength(durationMs)}`;
-  const room = `x="${LEFT}" y="${top}" width="${right - LEFT}" height="${PLOT_HEIGHT}"`;
-  const lines = linesOfTime(timeline, durationMs);
-  const plot = { left: LEFT, right, top, height: PLOT_HEIGHT, x };
+  const { left } = MARGIN;
+  const right = width - MARGIN.right;
+  const x = (ms: number) => round(left + ((right - left) * ms) / durationMs);
+
+  // The top margin has room for one line of fault names. Further lines push the plot down.
+  const faultNames = placeNames(faults, { left, right, x });
+  const top = MARGIN.top + NAMES_HEIGHT * Math.max(linesOf(faultNames) - 1, 0);
+  const height = top + PLOT_HEIGHT + MARGIN.bottom;
+  const topRate = maxRate * HEADROOM;
+  const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / topRate));
+  const plot = { left, right, top, height: PLOT_HEIGHT, x, y };
+
+  const intervals = listIntervals(timeline, durationMs);
+  const timeTicks = createTimeTicks(report, Math.min(width / TIME_LABEL_WIDTH, MAX_TIME_TICKS));
+  const description = `${name}: allowed and ideal units per second over ${formatLength(durationMs)}`;
   return [
-    `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeHtml(label)}">`,
-    `<clipPath id="${id}"><rect ${room}/></clipPath>`,
-    ...names.map((named) => markFault(named, plot)),
-    `<text x="${LEFT - 8}" y="${top - 8}" text-anchor="end">units/s</text>`,
-    ...createTicks(max, 4).map((rate) => drawLevel(rate, y(rate), right)),
-    ...createTimeTicks(report, Math.min(width / 70, 10)).map(
-      ([ms, text]) => `<text x="${x(ms)}" y="${height - 8}" text-anchor="middle">${text}</text>`,
+    `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeHtml(description)}">`,
+    `<clipPath id="${id}"><rect x="${left}" y="${top}" width="${right - left}" height="${PLOT_HEIGHT}"/></clipPath>`,
+    ...faultNames.map((faultName) => markFault(faultName, plot)),
+    `<text x="${left - LABEL_GAP}" y="${top - LABEL_GAP}" text-anchor="end">units/s</text>`,
+    ...createTicks(maxRate, RATE_TICKS).map((rate) => drawGridLine(rate, plot)),
+    ...timeTicks.map(
+      ({ ms, label }) =>
+        `<text x="${x(ms)}" y="${height - LABEL_GAP}" text-anchor="middle">${label}</text>`,
     ),
     `<g clip-path="url(#${id})">`,
-    ...drawLines(lines, x, y, report),
-    drawBeyond(lines, highest, plot),
-    ...drawFigures(lines, plot, report),
+    ...drawSeries(intervals, plot, report),
+    drawCutOffNote(intervals, topRate, plot),
+    ...intervals.map((interval) => drawTooltip(interval, plot, report)),
     "</g></svg>",
   ].join("\n");
 }
 
-/** The style of the page has six colours for streams. */
+/** Returns the highest rate to show, in units per second. All charts of a report have this scale. */
+export function highestRate({ configurations, durationMs }: Report): number {
+  const intervals = configurations.flatMap(({ timeline }) => listIntervals(timeline, durationMs));
+  const served = Math.max(maxOf(intervals, "allowed"), maxOf(intervals, "ideal")) || 1;
+  const requested = maxOf(intervals, "requested");
+  return requested <= served * MAX_REQUESTED_FACTOR ? Math.max(requested, served) : served;
+}
+
 export function classOfStream(index: number): string {
-  return `stream s${index % 6}`;
+  return `stream s${index % STREAM_COLOURS}`;
 }
 
-/** Rates for each interval, in units per second. */
-interface ChartLines {
-  readonly asked: readonly number[];
-  readonly allowed: readonly number[];
-  readonly ideal: readonly number[];
-  /** Empty if there is only one stream. */
-  readonly streams: readonly (readonly number[])[];
-  /** Returns the start of an interval, in milliseconds since the start of the simulation. */
-  readonly beginMs: (at: number) => number;
-}
-
-function linesOfTime(
-  { intervalMs, units, allowedUnits, idealUnits, streams }: ConfigurationReport["timeline"],
-  durationMs: number,
-): ChartLines {
-  // The last interval may be shorter than the others.
-  const toRates = (counts: readonly number[]) =>
-    counts.map((count, at) => (count * 1_000) / Math.min(intervalMs, durationMs - at * intervalMs));
-  return {
-    asked: toRates(units),
-    allowed: toRates(allowedUnits),
-    ideal: toRates(idealUnits),
-    streams: streams.length < 2 ? [] : streams.map(toRates),
-    beginMs: (at) => Math.min(at * intervalMs, durationMs),
-  };
-}
-
-function drawLines(
-  { asked, allowed, ideal, streams, beginMs }: ChartLines,
-  x: (ms: number) => number,
-  y: (rate: number) => number,
-  { isReplay }: Report,
-): string[] {
-  const edge = (at: number) => x(beginMs(at));
-  const steps = (line: readonly number[]) => {
-    return line.map((rate, at) => `${at === 0 ? "M" : "L"}${edge(at)} ${y(rate)}H${edge(at + 1)}`);
-  };
-  /** Fills the area between two lines, in the intervals in which the first is on this side of the second. */
-  const gaps = (first: readonly number[], side: "above" | "below", second: readonly number[]) => {
-    return first.flatMap((rate, at) => {
-      const isShown = side === "above" ? rate > second[at]! : rate < second[at]!;
-      return isShown
-        ? `M${edge(at)} ${y(rate)}H${edge(at + 1)}V${y(second[at]!)}H${edge(at)}Z`
-        : [];
-    });
-  };
-  const line = (name: string, path: readonly string[]) => {
-    return `<path class="${name}" d="${path.join("")}"/>`;
-  };
-  return [
-    ...(isReplay ? [line("denied", gaps(asked, "above", allowed))] : []),
-    line("asked", steps(asked)),
-    line("over", gaps(allowed, "above", ideal)),
-    line("under", gaps(allowed, "below", ideal)),
-    ...streams.map((rates, index) => line(classOfStream(index), steps(rates))),
-    line("ideal", steps(ideal)),
-    line("allowed", steps(allowed)),
-  ];
-}
-
-/** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */
-function drawBeyond(
-  { asked, beginMs }: ChartLines,
-  highest: number,
-  { right, top, x }: Plot,
-): string {
-  const first = asked.findIndex((rate) => rate > highest);
-  if (first < 0) return "";
-  const words = `↑ requested: up to ${formatRate(Math.max(...asked))}/s`;
-  const from = x(beginMs(first));
-  const place =
-    from > (LEFT + right) / 2 ? `x="${from - 10}" text-anchor="end"` : `x="${from + 10}"`;
-  return `<text class="beyond" ${place} y="${top + 14}">${words}</text>`;
-}
-
-/** Draws an invisible area over each interval, with its rates as a tooltip. */
-function drawFigures(
-  { asked, allowed, ideal, beginMs }: ChartLines,
-  { top, x }: Plot,
-  report: Report,
-): string[] {
-  return allowed.map((rate, at) => {
-    const from = x(beginMs(at));
-    const place = `x="${from}" y="${top}" width="${round(x(beginMs(at + 1)) - from)}"`;
-    const figures = [
-      `requested ${formatRate(asked[at]!)}/s`,
-      `ideal ${formatRate(ideal[at]!)}/s`,
-      `allowed ${formatRate(rate)}/s`,
-    ];
-    const time = report.isReplay ? formatTime(report, beginMs(at)) : `${beginMs(at) / 1_000} s`;
-    const told = `${time}: ${figures.join(", ")}`;
-    return `<rect class="hover" ${place} height="${PLOT_HEIGHT}"><title>${told}</title></rect>`;
+function listIntervals(timeline: Timeline, durationMs: number): ChartInterval[] {
+  const { intervalMs, units, allowedUnits, idealUnits, streams } = timeline;
+  return units.map((_, index) => {
+    const fromMs = index * intervalMs;
+    // The last interval may be shorter than the others.
+    const lengthMs = Math.min(intervalMs, durationMs - fromMs);
+    const rateOf = (sums: readonly number[]) => (sums[index]! * 1_000) / lengthMs;
+    return {
+      fromMs,
+      untilMs: Math.min(fromMs + intervalMs, durationMs),
+      requested: rateOf(units),
+      allowed: rateOf(allowedUnits),
+      ideal: rateOf(idealUnits),
+      streams: streams.map(rateOf),
+    };
   });
 }
 
-function drawLevel(rate: number, y: number, right: number): string {
-  const line = `<path class="grid" d="M${LEFT} ${y}H${right}"/>`;
-  return `${line}<text x="${LEFT - 8}" y="${y + 4}" text-anchor="end">${formatRate(rate)}</text>`;
+function maxOf(intervals: readonly ChartInterval[], series: Series): number {
+  return Math.max(...intervals.map((interval) => interval[series]));
 }
 
-/** Steps of a clock, in seconds. */
-const CLOCK_STEPS = [1, 5, 15, 30, 60, 300, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200];
+/** Draws each series as steps, and shades the gaps between them. Later paths cover earlier ones. */
+function drawSeries(
+  intervals: readonly ChartInterval[],
+  { x, y }: ScaledPlot,
+  report: Report,
+): string[] {
+  const line = (style: string, rateOf: (interval: ChartInterval) => number) => {
+    const steps = intervals.map((interval, index) => {
+      return `${index === 0 ? "M" : "L"}${x(interval.fromMs)} ${y(rateOf(interval))}H${x(interval.untilMs)}`;
+    });
+    return `<path class="${style}" d="${steps.join("")}"/>`;
+  };
+  const shade = (style: string, a: Series, side: "above" | "below", b: Series) => {
+    const boxes = intervals
+      .filter((rates) => (side === "above" ? rates[a] > rates[b] : rates[a] < rates[b]))
+      .map(({ fromMs, untilMs, ...rates }) => {
+        return `M${x(fromMs)} ${y(rates[a])}H${x(untilMs)}V${y(rates[b])}H${x(fromMs)}Z`;
+      });
+    return `<path class="${style}" d="${boxes.join("")}"/>`;
+  };
 
-/** Returns up to `count` round times with their labels. In a replay, midnight has the date. */
-function createTimeTicks(report: Report, count: number): [ms: number, label: string][] {
-  const { durationMs, isReplay } = report;
-  if (!isReplay)
-    return createTicks(durationMs / 1_000, count).map((seconds) => [
-      1_000 * seconds,
-      `${seconds} s`,
-    ]);
-  const minMs = durationMs / count;
-  const stepMs =
-    CLOCK_STEPS.map((seconds) => 1_000 * seconds).find((ms) => ms >= minMs) ??
-    DAY_MS * Math.ceil(minMs / DAY_MS);
-  const ticks: [number, string][] = [];
-  for (
-    let ms = (stepMs - (localMs(report, 0) % stepMs)) % stepMs;
-    ms < durationMs - minMs / 4;
-    ms += stepMs
-  ) {
-    const [date, time] = formatTime(report, ms).split(/ (?=\d\d:)/) as [string, string];
-    ticks.push([ms, time === "00:00:00" ? date : time.slice(0, stepMs < 60_000 ? 8 : 5)]);
+  const paths = report.isReplay ? [shade("denied", "requested", "above", "allowed")] : [];
+  paths.push(
+    line("asked", ({ requested }) => requested),
+    shade("over", "allowed", "above", "ideal"),
+    shade("under", "allowed", "below", "ideal"),
+  );
+  // A single stream would only repeat the allowed rate.
+  const streamCount = intervals[0]?.streams.length ?? 0;
+  if (streamCount > 1) {
+    for (let index = 0; index < streamCount; index += 1) {
+      paths.push(line(classOfStream(index), ({ streams }) => streams[index]!));
+    }
   }
-  return ticks;
+  return [...paths, line("ideal", ({ ideal }) => ideal), line("allowed", ({ allowed }) => allowed)];
 }
 
-/** Returns about `count` round numbers, from 0 up to `max` at the highest. */
-export function createTicks(max: number, count: number): number[] {
-  const rough = max / count;
-  const power = 10 ** Math.floor(Math.log10(rough));
-  const step = [1, 2, 5, 10].map((factor) => factor * power).find((size) => size >= rough)!;
-  const ticks: number[] = [];
-  for (let index = 0; index * step <= max * 1.000001; index += 1) {
-    ticks.push(Number((index * step).toPrecision(12)));
-  }
-  return ticks;
+/** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */
+function drawCutOffNote(intervals: readonly ChartInterval[], topRate: number, plot: Plot): string {
+  const firstCut = intervals.find(({ requested }) => requested > topRate);
+  if (firstCut === undefined) return "";
+
+  const note = `↑ requested: up to ${formatRate(maxOf(intervals, "requested"))}/s`;
+  const cutX = plot.x(firstCut.fromMs);
+  const isInRightHalf = cutX > (plot.left + plot.right) / 2;
+  const position = isInRightHalf ? `x="${cutX - 10}" text-anchor="end"` : `x="${cutX + 10}"`;
+  return `<text class="beyond" ${position} y="${plot.top + 14}">${note}</text>`;
+}
+
+/** Draws an invisible area over an interval, with its rates as a tooltip. */
+function drawTooltip(interval: ChartInterval, { top, height, x }: Plot, report: Report): string {
+  const { fromMs, untilMs } = interval;
+  const time = report.isReplay ? formatTime(report, fromMs) : `${fromMs / 1_000} s`;
+  const rates = (["requested", "ideal", "allowed"] as const).map(
+    (series) => `${series} ${formatRate(interval[series])}/s`,
+  );
+  const area = `x="${x(fromMs)}" y="${top}" width="${round(x(untilMs) - x(fromMs))}" height="${height}"`;
+  return `<rect class="hover" ${area}><title>${time}: ${rates.join(", ")}</title></rect>`;
+}
+
+function drawGridLine(rate: number, { left, right, y }: ScaledPlot): string {
+  const line = `<path class="grid" d="M${left} ${y(rate)}H${right}"/>`;
+  return `${line}<text x="${left - LABEL_GAP}" y="${y(rate) + 4}" text-anchor="end">${formatRate(rate)}</text>`;
 }
 
 function formatRate(rate: number): string {

@@ -29,75 +29,150 @@ const CHECKS = [
   "answers",
 ] as const;
 
-/** The rows for a log without a scenario, in the words of that command. */
-const LOG_LABELS: Readonly<Record<string, string>> = {
-  "Denied requests": "Denied requests",
-  "Keys denied": "Callers denied",
-  "Allowed ÷ ideal": "Allowed ÷ exact",
-  "Worst key over ideal": "Largest overshoot of a caller",
-  "False denials": "False denials",
-  "Keys falsely denied": "Callers falsely denied",
-  "Store calls per request": "Redis calls per request",
-  "Key updates per request": "Key updates per request",
-  "Messages per node per second": "Messages per node per second",
-};
+interface RowDefinition {
+  readonly label: string;
+  /** Its label in the report on a log without a scenario. That report has only the rows with such a label. */
+  readonly logLabel?: string;
+  readonly format: (run: ConfigurationReport) => string;
+  /** The row is left out if all configurations have this value. */
+  readonly empty?: string;
+}
 
 /** Returns the rows of a report. Rows that do not apply to it are left out. */
 export function createRows(report: Report): ReportRow[] {
-  const { configurations, nodes, durationMs } = report;
-  const rows: ReportRow[] = [];
-  /** Adds a row, unless all its values are `empty`. */
-  const add = (label: string, say: (run: ConfigurationReport) => string, empty?: string) => {
-    const values = configurations.map(say);
-    if (values.some((value) => value !== empty)) rows.push({ label, values });
-  };
-  add("Coordination", (run) => run.coordination);
-  add("Requests", (run) => formatNumber(run.requests));
-  add("Denied requests", (run) => formatNumber(run.denied.requests));
-  add("Keys denied", (run) => `${formatNumber(run.denied.keys)} of ${formatNumber(run.keys)}`);
-  add("Allowed ÷ ideal", (run) => run.allowedOverIdeal?.toFixed(3) ?? "–");
-  add("Worst second over ideal", (run) => describeWorst(run.worstSecond, report));
-  if (report.isReplay)
-    add("Worst key over ideal", (run) => `${formatRounded(100 * run.worstKeyOver)} %`);
-  add("Denied too early", (run) => formatShare(run.deniedEarlyUnits, run.units));
-  add("False denials", (run) => formatNumber(run.falseDenials.requests));
-  add("Keys falsely denied", ({ falseDenials: { keys, keysWithinLimit } }) => {
-    return `${formatNumber(keys)} of ${formatNumber(keysWithinLimit)}`;
+  const definitions = [
+    ...defineAccuracyRows(report),
+    ...defineCostRows(report),
+    ...defineSourceRows(report),
+    ...defineStreamRows(report),
+    ...defineClosingRows(),
+  ];
+  return definitions.flatMap((definition) => {
+    const label = report.log ? definition.logLabel : definition.label;
+    const values = report.configurations.map(definition.format);
+    const isEmpty = values.every((value) => value === definition.empty);
+    return label === undefined || isEmpty ? [] : { label, values };
   });
-  add("Store calls per request", (run) => formatRatio(run.storeCalls, run.requests));
-  add("Key updates per request", (run) => formatRatio(run.keyUpdates, run.requests));
-  const perNode = (count: number) => formatRounded(count / nodes / (durationMs / 1_000));
-  add("Messages per node per second", (run) => perNode(run.messages.sent), "0");
-  add("Bytes per node per second", (run) => perNode(run.messages.sentBytes), "0");
-  add("Decision, p50", (run) => formatMs(run.latencyMs.p50));
-  add("Decision, p99", (run) => formatMs(run.latencyMs.p99));
-  add("Decision, p99.9", (run) => formatMs(run.latencyMs.p999));
-  add("Decision, longest", (run) => formatMs(run.latencyMs.max));
+}
+
+function defineAccuracyRows(report: Report): RowDefinition[] {
+  return [
+    { label: "Coordination", format: (run) => run.coordination },
+    { label: "Requests", format: (run) => formatNumber(run.requests) },
+    {
+      label: "Denied requests",
+      logLabel: "Denied requests",
+      format: (run) => formatNumber(run.denied.requests),
+    },
+    {
+      label: "Keys denied",
+      logLabel: "Callers denied",
+      format: (run) => formatOutOf(run.denied.keys, run.keys),
+    },
+    {
+      label: "Allowed ÷ ideal",
+      logLabel: "Allowed ÷ exact",
+      format: (run) => run.allowedOverIdeal?.toFixed(3) ?? "–",
+    },
+    { label: "Worst second over ideal", format: (run) => describeWorst(run.worstSecond, report) },
+    {
+      label: "Worst key over ideal",
+      logLabel: "Largest overshoot of a caller",
+      format: (run) => (report.isReplay ? `${formatRounded(100 * run.worstKeyOver)} %` : "–"),
+      empty: "–",
+    },
+    { label: "Denied too early", format: (run) => formatShare(run.deniedEarlyUnits, run.units) },
+    {
+      label: "False denials",
+      logLabel: "False denials",
+      format: (run) => formatNumber(run.falseDenials.requests),
+    },
+    {
+      label: "Keys falsely denied",
+      logLabel: "Callers falsely denied",
+      format: ({ falseDenials }) => formatOutOf(falseDenials.keys, falseDenials.keysWithinLimit),
+    },
+  ];
+}
+
+function defineCostRows({ nodes, durationMs }: Report): RowDefinition[] {
+  const perNodeSecond = (count: number) => formatRounded(count / nodes / (durationMs / 1_000));
+  return [
+    {
+      label: "Store calls per request",
+      logLabel: "Redis calls per request",
+      format: (run) => formatRatio(run.storeCalls, run.requests),
+    },
+    {
+      label: "Key updates per request",
+      logLabel: "Key updates per request",
+      format: (run) => formatRatio(run.keyUpdates, run.requests),
+    },
+    {
+      label: "Messages per node per second",
+      logLabel: "Messages per node per second",
+      format: (run) => perNodeSecond(run.messages.sent),
+      empty: "0",
+    },
+    {
+      label: "Bytes per node per second",
+      format: (run) => perNodeSecond(run.messages.sentBytes),
+      empty: "0",
+    },
+    { label: "Decision, p50", format: (run) => formatMs(run.latencyMs.p50) },
+    { label: "Decision, p99", format: (run) => formatMs(run.latencyMs.p99) },
+    { label: "Decision, p99.9", format: (run) => formatMs(run.latencyMs.p999) },
+    { label: "Decision, longest", format: (run) => formatMs(run.latencyMs.max) },
+  ];
+}
+
+function defineSourceRows({ configurations }: Report): RowDefinition[] {
   const used = new Set(configurations.flatMap(({ sources }) => Object.keys(sources) as Source[]));
-  for (const source of [...used].sort())
-    add(`Decided by ${source}`, ({ sources }) =>
-      formatShare(sources[source] ?? 0, sum(Object.values(sources))),
-    );
+  return [...used].sort().map((source) => ({
+    label: `Decided by ${source}`,
+    format: ({ sources }) => formatShare(sources[source] ?? 0, sum(Object.values(sources))),
+  }));
+}
+
+/** All configurations have the same streams. A single one would only repeat the totals. */
+function defineStreamRows({ configurations }: Report): RowDefinition[] {
   const { traffic } = configurations[0]!;
-  const addEach = (label: string, say: (stream: StreamReport) => string) => {
-    for (const [index, { name }] of traffic.length > 1 ? traffic.entries() : [])
-      add(`${label}, ${name}`, (run) => say(run.traffic[index]!), "–");
-  };
-  addEach("Allowed", (traffic) => formatShare(traffic.allowedUnits, traffic.units));
-  addEach("Allowed ÷ ideal", (traffic) => formatRatio(traffic.allowedUnits, traffic.idealUnits));
-  add("Messages per Envoy per second", (run) => run.messagesPerEnvoySecond?.toFixed(2) ?? "0", "0");
-  add("Lost in crashes", (run) => formatNumber(run.lostRequests), "0");
-  add("Never answered", (run) => formatNumber(run.unansweredRequests), "0");
-  for (const check of CHECKS)
-    add(
-      `Check: ${check}`,
-      (run) => describeVerdict(run.verdicts.find((verdict) => verdict.check === check)),
-      "–",
+  if (traffic.length < 2) return [];
+
+  const forEachStream = (label: string, format: (stream: StreamReport) => string) =>
+    traffic.map(
+      ({ name }, index): RowDefinition => ({
+        label: `${label}, ${name}`,
+        format: (run) => format(run.traffic[index]!),
+        empty: "–",
+      }),
     );
-  if (report.log === undefined) return rows;
-  return rows
-    .filter(({ label }) => label in LOG_LABELS)
-    .map((row) => ({ ...row, label: LOG_LABELS[row.label]! }));
+  return [
+    ...forEachStream("Allowed", (stream) => formatShare(stream.allowedUnits, stream.units)),
+    ...forEachStream("Allowed ÷ ideal", (stream) =>
+      formatRatio(stream.allowedUnits, stream.idealUnits),
+    ),
+  ];
+}
+
+function defineClosingRows(): RowDefinition[] {
+  const checks = CHECKS.map(
+    (check): RowDefinition => ({
+      label: `Check: ${check}`,
+      format: (run) => describeVerdict(run.verdicts.find((verdict) => verdict.check === check)),
+      empty: "–",
+    }),
+  );
+  return [
+    {
+      label: "Messages per Envoy per second",
+      format: (run) => run.messagesPerEnvoySecond?.toFixed(2) ?? "0",
+      empty: "0",
+    },
+    { label: "Lost in crashes", format: (run) => formatNumber(run.lostRequests), empty: "0" },
+    { label: "Never answered", format: (run) => formatNumber(run.unansweredRequests), empty: "0" },
+    ...checks,
+  ];
 }
 
 function describeVerdict(verdict: CheckResult | undefined): string {
@@ -106,12 +181,8 @@ function describeVerdict(verdict: CheckResult | undefined): string {
   return `FAILED${verdict.atMs === undefined ? "" : ` at ${verdict.atMs / 1_000} s`}`;
 }
 
-/** Describes each failed check, with the name of its configuration. */
-export function describeFailures({ configurations }: Report): string[] {
-  return configurations.flatMap(({ name, verdicts }) => {
-    const failed = verdicts.filter(({ held }) => !held);
-    return failed.map(({ check, detail }) => `${name}, ${check}: ${detail}`);
-  });
+function formatOutOf(count: number, total: number): string {
+  return `${formatNumber(count)} of ${formatNumber(total)}`;
 }
 
 function formatRounded(number: number): string {

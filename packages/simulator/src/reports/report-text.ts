@@ -1,12 +1,12 @@
 // Formats the report of a simulation for a terminal: a table with a column for each configuration. If the terminal is
 // too narrow, the columns are split into several tables.
 
-import { formatCount } from "./format-counts.ts";
 import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
-import { describeFault, describeWhen } from "./fault-marks.ts";
+import { describeFault, describeWhen } from "./describe-fault.ts";
+import { formatCount } from "./format-counts.ts";
 import { formatPeriod } from "./log-times.ts";
-import type { Report } from "./report.ts";
-import { createRows, describeFailures } from "./report-rows.ts";
+import type { ConfigurationReport, Report } from "./report.ts";
+import { createRows } from "./report-rows.ts";
 
 const MARGIN = "  ";
 const LISTED_CALLERS = 10;
@@ -18,34 +18,52 @@ const LISTED_CALLERS = 10;
  * console.log(formatReport(report));
  */
 export function formatReport(report: Report, columns: number = Number.POSITIVE_INFINITY): string {
-  const { scenario, nodes, durationMs, seed, faults } = report;
-  const length = report.isReplay
-    ? formatPeriod(report, durationMs)
-    : `${durationMs / 1_000} s of traffic`;
-  const about = [
+  const indent = (line: string) => (MARGIN + line).trimEnd();
+  // The report on a log without a scenario has a table only if it compares coordinations with the exact limiter.
+  const hasTables = !report.log || report.configurations.length > 1;
+  return [
+    "",
+    ...formatHead(report).map(indent),
+    ...(hasTables ? formatTables(report, columns) : []),
+    ...report.notes.map(indent),
+    ...formatFailures(report),
+    "",
+  ].join("\n");
+}
+
+function formatHead(report: Report): string[] {
+  const { configurations } = report;
+  if (report.log) {
+    const exact = configurations[0]!;
+    return [...exact.limits, ...formatDenials(report, exact)];
+  }
+
+  const { scenario, nodes, durationMs, seed, faults, isReplay } = report;
+  const length = isReplay ? formatPeriod(report, durationMs) : `${durationMs / 1_000} s of traffic`;
+  const lines = [
     scenario,
     `${formatCount(nodes, "node")}, ${length}, seed ${seed}`,
     ...faults.map((fault) => `${describeWhen(fault)}: ${describeFault(fault)}`),
     "",
   ];
-  const [first, ...others] = report.configurations;
-  const denials = (report.log ? [first!] : report.configurations).flatMap((configuration) => [
-    ...(report.log ? configuration.limits : [configuration.name]),
+  if (!isReplay) return lines;
+  return [...lines, ...configurations.flatMap((run) => [run.name, ...formatDenials(report, run)])];
+}
+
+function formatDenials(report: Report, configuration: ConfigurationReport): string[] {
+  return [
     describeDenied(configuration),
     ...describePeak(report, configuration),
     "",
     ...alignColumns(listDenied(report, configuration, LISTED_CALLERS)),
-  ]);
-  const head = [...(report.log ? [] : about), ...(report.isReplay ? denials : [])];
-  const indent = (line: string) => (MARGIN + line).trimEnd();
-  return [
-    "",
-    ...head.map(indent),
-    ...(report.log && others.length === 0 ? [] : formatTables(report, columns)),
-    ...report.notes.map(indent),
-    ...describeFailures(report).map((failure) => `  FAILED ${failure}`),
-    "",
-  ].join("\n");
+  ];
+}
+
+function formatFailures({ configurations }: Report): string[] {
+  return configurations.flatMap(({ name, verdicts }) => {
+    const failed = verdicts.filter(({ held }) => !held);
+    return failed.map(({ check, detail }) => `${MARGIN}FAILED ${name}, ${check}: ${detail}`);
+  });
 }
 
 /** Returns the lines of a table, and an empty one after them. */
@@ -65,6 +83,7 @@ function formatTables(report: Report, columns: number): string[] {
   const widths = names.map((name, index) => {
     return Math.max(name.length, ...rows.map(({ values }) => values[index]!.length));
   });
+
   const tables = splitColumns(widths, columns - MARGIN.length - labelWidth);
   return tables.flatMap((indexes) => {
     const line = (label: string, values: readonly string[]) => {
@@ -79,14 +98,17 @@ function formatTables(report: Report, columns: number): string[] {
 /** Splits columns into tables that fit in `room`, with at least one column each. Returns the indexes of the columns. */
 function splitColumns(widths: readonly number[], room: number): number[][] {
   const tables: number[][] = [];
-  let left = 0;
-  widths.forEach((width, index) => {
-    left -= MARGIN.length + width;
-    if (tables.length === 0 || left < 0) {
-      tables.push([]);
-      left = room - MARGIN.length - width;
+  let used = 0;
+  for (const [index, width] of widths.entries()) {
+    const needed = MARGIN.length + width;
+    const table = tables.at(-1);
+    if (table !== undefined && used + needed <= room) {
+      table.push(index);
+      used += needed;
+    } else {
+      tables.push([index]);
+      used = needed;
     }
-    tables.at(-1)!.push(index);
-  });
+  }
   return tables;
 }

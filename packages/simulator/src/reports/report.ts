@@ -82,7 +82,7 @@ export interface ConfigurationReport {
   readonly unansweredRequests: number;
   /** Calls from the nodes to the store. One call can carry several operations. */
   readonly storeCalls: number;
-  /** Operations on keys in those calls, such as a decision. Probes and announcements are none. */
+  /** Operations on keys in those calls, such as a decision. Probes and announcements do not count. */
   readonly keyUpdates: number;
   /** Gossip between the nodes during the traffic. */
   readonly messages: MessageReport;

@@ -1,8 +1,8 @@
 // The configurations that a scenario compares. The library checks their policies and their gossip.
 
-import { createLimiter, type PolicyOptions } from "tidegate";
+import { type CoordinationName, createLimiter, type PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
-import { validateGossip } from "tidegate/internal";
+import { type CompiledLimit, type Policy, validateGossip } from "tidegate/internal";
 import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/internal/options";
 import {
   attempt,
@@ -18,7 +18,7 @@ import {
   whole,
   word,
 } from "tidegate-schema";
-import { anyNumber, type ScenarioFrame, span, toUs } from "./shared-schemas.ts";
+import { anyNumber, type ScenarioContext, span, toUs } from "./shared-schemas.ts";
 import type { CheckedTraffic } from "./streams.ts";
 
 /** Name of the simulated policy. */
@@ -43,98 +43,139 @@ const gossipEntries = {
   maxMessageBytes: optional(anyNumber),
 } satisfies Partial<Record<keyof GossipOptions, Schema>>;
 
-const ownEntries = {
+const simulatorEntries = {
   /** Settings of the gossip between nodes, as for `gossip()`. Only with coordination "gossip". */
   gossip: optional(section(gossipEntries, "{ interval: 100ms }")),
   /** Envoys decide the requests, and the nodes are their quota service. Only with `limits`: one token bucket. */
   envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
 };
 
-const { shadow, blockFor, thresholds, ...simulated } = policyEntries;
+// The checks of a simulation cannot judge the first three options.
+const { shadow, blockFor, thresholds, ...simulatedPolicyEntries } = policyEntries;
 
 /** The policy to simulate. `coordination` defaults to "central". @interface */
-export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulated> &
-  SectionOf<typeof ownEntries>;
+export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulatedPolicyEntries> &
+  SectionOf<typeof simulatorEntries>;
 
 export const configuration: Schema<ConfigurationOptions> = section(
-  { ...simulated, ...ownEntries },
+  { ...simulatedPolicyEntries, ...simulatorEntries },
   `{ limits: [${LIMIT_EXAMPLE}] }`,
 );
 
 /** A configuration with its defaults. */
-export interface CheckedConfiguration
-  extends NonNullable<ReturnType<typeof completeConfiguration>> {}
+export interface CheckedConfiguration {
+  readonly name: string;
+  readonly coordination: CoordinationName;
+  /** Policy options for `createLimiter`. */
+  readonly options: PolicyOptions;
+  /** The compiled policy, for its settings. It has one `Policy` for each unit, and this is the first. */
+  readonly policy: Policy;
+  /** The limits of the policy, its plans and its overrides, for all regions together. */
+  readonly limits: readonly CompiledLimit[];
+  /** The streams of the scenario. If the policy has no plans, they choose none. */
+  readonly traffic: readonly CheckedTraffic[];
+  readonly limitsOf: ReturnType<typeof createLimitsLookup>;
+  readonly gossip: ReturnType<typeof completeGossip>;
+  readonly envoys: CheckedEnvoys | undefined;
+}
+
+export interface CheckedEnvoys {
+  /** Weight of each Envoy in the traffic. */
+  readonly weights: readonly number[];
+  /** When the first Envoy stops, from the start of the traffic. */
+  readonly stopsUs: number | undefined;
+}
+
+interface ConfigurationContext extends ScenarioContext {
+  readonly traffic: readonly CheckedTraffic[];
+}
 
 /** Checks a configuration against the rest of the scenario. Returns undefined if its policy is invalid. */
 export function completeConfiguration(
   name: string,
   given: ConfigurationOptions,
-  frame: ScenarioFrame & { readonly traffic: readonly CheckedTraffic[] },
-) {
+  context: ConfigurationContext,
+): CheckedConfiguration | undefined {
   // The other checks depend on the coordination.
-  if (frame.isWrong(["configurations", name, "coordination"])) return undefined;
-  const report: ReportProblem = (problem) => frame.report(below(["configurations", name], problem));
+  if (context.isWrong(["configurations", name, "coordination"])) return undefined;
+
+  const report: ReportProblem = (problem) =>
+    context.report(below(["configurations", name], problem));
   const { coordination = "central", gossip, envoys, ...others } = given;
   if (gossip !== undefined && coordination !== "gossip") {
     const expected = "left out unless coordination is gossip";
     report({ path: ["gossip"], expected, got: coordination });
   }
+
   const options = { ...others, coordination };
   const { regions, ...undivided } = options;
-  const compile = (policyOptions: PolicyOptions, region: string) =>
-    checkPolicy(POLICY, policyOptions, { coordination, region }, (problem) =>
-      report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
-    );
-  const compiled = compile(undivided, "");
+  const compiled = compile(undivided, "", report);
   if (compiled === undefined) return undefined;
-  const { limits: standard, plans, overrides } = compiled;
-  const sets = [
-    standard,
-    ...Array.from(plans.values(), ({ chosen }) => chosen),
-    ...new Set([...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? [])),
-  ];
-  const limits = sets.flatMap(({ limits }) => limits);
-  const traffic = frame.traffic.map((stream) => fitStream(stream, plans));
-  for (const [index, stream] of traffic.entries()) {
-    const reportStream: ReportProblem = ({
-      remedy = `see the configuration ${name}`,
-      ...problem
-    }) => frame.report(below(["traffic", index], { ...problem, remedy }));
-    attempt(() => tryRequest(undivided, stream), reportStream);
-  }
+
+  const limits = listAllLimits(compiled);
+  const traffic = context.traffic.map((stream) => fitStream(stream, compiled.plans));
+  checkStreams(name, undivided, { ...context, traffic });
   if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
     const remedy = "give keys their plan with overrides, not in the traffic";
     report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
   }
-  const divided = regions && { limits: options.limits, coordination, regions };
-  for (const region of new Set(frame.regions))
-    if (divided && compile(divided, region) === undefined) break;
-  if (hasTrait(limits, "holdsPermits") && !frame.hasBackend) {
+  if (regions) checkRegions({ limits: options.limits, coordination, regions }, context, report);
+  if (hasTrait(limits, "holdsPermits") && !context.hasBackend) {
     const wrong = "need a backend in the scenario, for the time that a permit is held";
     report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
   }
-  if (envoys !== undefined) checkEnvoys(given, standard, frame, report);
+  if (envoys !== undefined) checkEnvoys(given, compiled.limits, context, report);
+
   return {
     name,
     coordination,
-    /** Policy options for `createLimiter`. */
-    options: options as PolicyOptions,
-    /** The first count of the policy, for its settings. */
-    policy: standard.policies[0]!,
-    /** The limits of the policy, its plans and its overrides, for all regions together. */
+    options,
+    policy: compiled.limits.policies[0]!,
     limits,
-    /** The streams of the scenario, without the fields that this policy has no use for. */
     traffic,
     limitsOf: createLimitsLookup(compiled),
     gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
-    envoys: envoys && {
-      /** Weight of each Envoy in the traffic. */
-      weights: Array.from({ length: envoys.count }, (_, index) =>
-        envoys.distribution === "zipf" ? 1 / (index + 1) : 1,
-      ),
-      stopsUs: envoys.stops === undefined ? undefined : toUs(envoys.stops),
-    },
+    envoys: envoys ? completeEnvoys(envoys) : undefined,
   };
+}
+
+type CoordinatedPolicy = PolicyOptions & { readonly coordination: CoordinationName };
+
+/** Compiles a policy as a node in this region does. The paths of its problems start inside the policy. */
+function compile(options: CoordinatedPolicy, region: string, report: ReportProblem) {
+  return checkPolicy(POLICY, options, { coordination: options.coordination, region }, (problem) =>
+    report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
+  );
+}
+
+/** Stops at the first region with a problem, because the others would mostly repeat it. */
+function checkRegions(
+  options: CoordinatedPolicy,
+  context: ScenarioContext,
+  report: ReportProblem,
+): void {
+  for (const region of new Set(context.regions)) {
+    const compiled = compile(options, region, report);
+    if (compiled === undefined) return;
+  }
+}
+
+function checkStreams(name: string, options: PolicyOptions, context: ConfigurationContext): void {
+  for (const [index, stream] of context.traffic.entries()) {
+    attempt(
+      () => tryRequest(options, stream),
+      ({ remedy = `see the configuration ${name}`, ...problem }) =>
+        context.report(below(["traffic", index], { ...problem, remedy })),
+    );
+  }
+}
+
+function listAllLimits({ limits, plans, overrides }: CompiledPolicy): CompiledLimit[] {
+  const ofPlans = Array.from(plans.values(), ({ chosen }) => chosen);
+  const ofOverrides = new Set(
+    [...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? []),
+  );
+  return [limits, ...ofPlans, ...ofOverrides].flatMap((set) => set.limits);
 }
 
 /** Creates a function that returns the limits of a request; undefined if an override decides it. */
@@ -162,30 +203,42 @@ function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: Check
 }
 
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {
+  // validateGossip() needs a transport, but does not use it.
   const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
   const checked = attempt(() => validateGossip({ ...options, transport, secret: false }), report);
-  return checked && { ...checked, options };
+  return checked ? { ...checked, options } : undefined;
+}
+
+function completeEnvoys({ count, distribution, stops }: EnvoysOptions): CheckedEnvoys {
+  const weightOf = (index: number) => (distribution === "zipf" ? 1 / (index + 1) : 1);
+  return {
+    weights: Array.from({ length: count }, (_, index) => weightOf(index)),
+    stopsUs: stops === undefined ? undefined : toUs(stops),
+  };
 }
 
 function checkEnvoys(
   { envoys, limits, ...others }: ConfigurationOptions,
-  standard: LimitSet,
-  { traffic, hasBackend }: ScenarioFrame & { readonly traffic: readonly CheckedTraffic[] },
+  compiled: LimitSet,
+  { traffic, hasBackend }: ConfigurationContext,
   report: ReportProblem,
 ): void {
-  for (const name of Object.keys(others))
+  for (const name of Object.keys(others)) {
     report({ path: [name], expected: "left out with envoys" });
-  if (
-    standard.limits.some(
-      ({ algorithm, soft, unit }, at) => at > 0 || soft || unit || algorithm !== "token-bucket",
-    )
-  )
+  }
+
+  const isPlainBucket = ({ algorithm, soft, unit }: CompiledLimit) =>
+    algorithm === "token-bucket" && !soft && !unit;
+  if (compiled.limits.length > 1 || !compiled.limits.every(isPlainBucket)) {
     report({ path: ["limits"], expected: "one token bucket with envoys, without soft or unit" });
+  }
+
   if (hasBackend) report({ path: ["envoys"], expected: "left out if the scenario has a backend" });
   if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((cost) => cost !== 1))) {
     const wrong = "needs traffic with a cost of 1: Envoy's quota filter counts requests";
     report({ path: ["envoys"], wrong });
   }
-  if (envoys?.stops !== undefined && envoys.count === 1)
+  if (envoys?.stops !== undefined && envoys.count === 1) {
     report({ path: ["envoys", "stops"], wrong: "needs a count of at least 2" });
+  }
 }

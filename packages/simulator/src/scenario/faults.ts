@@ -16,23 +16,23 @@ import {
   variant,
   word,
 } from "tidegate-schema";
+import { type NetworkOptions, networkEntries } from "./network.ts";
 import {
   anyNumber,
   createNameSchema,
   DAY_MS,
   instant,
   nodeList,
-  type ScenarioFrame,
+  type ScenarioContext,
   span,
   toUs,
 } from "./shared-schemas.ts";
-import { type NetworkOptions, networkEntries } from "./network.ts";
 
 const EXAMPLE = "{ fault: crash, at: 5s, for: 2s }";
 const SIDES =
   "a list of at least 2 sides without common nodes, each a region or a list of nodes, such as [[1, 2], [3]]";
 
-function kind<const Name extends string, E extends Entries>(name: Name, entries: E) {
+function faultSection<const Name extends string, E extends Entries>(name: Name, entries: E) {
   return section({ fault: word([name]), at: instant, ...entries }, EXAMPLE);
 }
 
@@ -45,7 +45,7 @@ const outage = {
   loses: optional(span),
 };
 
-const betweenNodes = kind("partition", {
+const betweenNodes = faultSection("partition", {
   for: span,
   /** Each a list of nodes or a region, such as [[1, 2], [3]] or ["eu", "us"]. Nodes on no side reach all others. */
   sides: list(either(Array.isArray, nodeList, createNameSchema(60)), SIDES),
@@ -55,28 +55,31 @@ const betweenNodes = kind("partition", {
   store: optional(anyNumber),
 });
 
-const KINDS = {
-  "store-refuses": kind("store-refuses", outage),
-  "store-hangs": kind("store-hangs", outage),
-  "store-freezes": kind("store-freezes", outage),
-  crash: kind("crash", { for: span, nodes }),
-  pause: kind("pause", { for: span, nodes }),
-  partition: kind("partition", {
+const SECTIONS = {
+  "store-refuses": faultSection("store-refuses", outage),
+  "store-hangs": faultSection("store-hangs", outage),
+  "store-freezes": faultSection("store-freezes", outage),
+  crash: faultSection("crash", { for: span, nodes }),
+  pause: faultSection("pause", { for: span, nodes }),
+  partition: faultSection("partition", {
     for: span,
     nodes,
     /** The lost messages: "questions" to the store, "answers" from it, or "both" (default). */
     lost: optional(word(["both", "questions", "answers"])),
   }),
-  network: kind("network", { for: span, ...networkEntries }),
-  restart: kind("restart", { nodes }),
-  reload: kind("reload", { nodes }),
-  "clock-step": kind("clock-step", { nodes, stepMs: decimal(-DAY_MS, DAY_MS) }),
+  network: faultSection("network", { for: span, ...networkEntries }),
+  restart: faultSection("restart", { nodes }),
+  reload: faultSection("reload", { nodes }),
+  "clock-step": faultSection("clock-step", { nodes, stepMs: decimal(-DAY_MS, DAY_MS) }),
 };
 
-const hasSides = (input: unknown) =>
-  Object(input).fault === "partition" && "sides" in Object(input);
+/** Two kinds of fault have the name "partition". Only the one between nodes has `sides`. */
+function hasSides(input: unknown): boolean {
+  if (typeof input !== "object" || input === null) return false;
+  return "fault" in input && input.fault === "partition" && "sides" in input;
+}
 
-export const fault = either(hasSides, betweenNodes, variant("fault", KINDS, EXAMPLE));
+export const fault = either(hasSides, betweenNodes, variant("fault", SECTIONS, EXAMPLE));
 
 /**
  * A fault that starts `at` a time since the start of the scenario, and lasts `for` a duration. `nodes` count from 1;
@@ -128,68 +131,84 @@ export interface CheckedFault extends FaultDetails {
 }
 
 /** Checks the faults against the rest of the scenario and each other, and fills in their defaults. */
-export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioFrame) {
-  const done: CheckedFault[] = [];
+export function completeFaults(faults: readonly FaultOptions[], context: ScenarioContext) {
+  const checked: CheckedFault[] = [];
   for (const [index, options] of faults.entries()) {
-    const report: ReportProblem = (problem) => frame.report(below(["faults", index], problem));
-    const completed = completeFault(options, { ...frame, report });
-    const before = done.findIndex((other) => doOverlap(completed, other));
-    if (before !== -1)
-      report({ path: [], wrong: `must not overlap faults[${before}], a fault of the same kind` });
-    done.push(completed);
+    const report: ReportProblem = (problem) => context.report(below(["faults", index], problem));
+    const completed = completeFault(options, { ...context, report });
+
+    const earlier = checked.findIndex((other) => doOverlap(completed, other));
+    if (earlier !== -1) {
+      report({ path: [], wrong: `must not overlap faults[${earlier}], a fault of the same kind` });
+    }
+    checked.push(completed);
   }
-  return done;
+  return checked;
 }
 
-function completeFault(options: FaultOptions, frame: ScenarioFrame): CheckedFault {
+function completeFault(options: FaultOptions, context: ScenarioContext): CheckedFault {
   const atUs = toUs(options.at);
-  if (atUs >= frame.durationUs) {
-    const expected = `before the end of the scenario at ${frame.durationUs / 1_000} ms`;
-    frame.report({ path: ["at"], expected, got: show(options.at) });
+  if (atUs >= context.durationUs) {
+    const expected = `before the end of the scenario at ${context.durationUs / 1_000} ms`;
+    context.report({ path: ["at"], expected, got: show(options.at) });
   }
+
   const untilUs = atUs + ("for" in options ? toUs(options.for) : 0);
-  return { fault: options.fault, atUs, untilUs, nodes: [], ...validateDetails(options, frame) };
+  return { fault: options.fault, atUs, untilUs, nodes: [], ...completeDetails(options, context) };
 }
 
-function validateDetails(options: FaultOptions, frame: ScenarioFrame): Partial<CheckedFault> {
+function completeDetails(options: FaultOptions, context: ScenarioContext): Partial<CheckedFault> {
   switch (options.fault) {
     case "store-refuses":
     case "store-hangs":
-    case "store-freezes": {
-      const { fault, forgets, loses } = options;
-      if (loses === undefined) return forgets ? { forgets } : {};
-      const reject = (why: string) =>
-        frame.report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
-      if (forgets) reject("if forgets is true, because all data is lost");
-      else if (fault === "store-freezes")
-        reject("for store-freezes, because a frozen store loses no data");
-      return { losesMs: toUs(loses) / 1_000 };
-    }
+    case "store-freezes":
+      return completeOutage(options, context);
     case "network": {
       const { fault, at, for: _, ...network } = options;
       return { network };
     }
     case "partition": {
-      const parts = "sides" in options ? divide(options, frame) : select(options, frame);
-      return { ...parts, lost: options.lost ?? "both" };
+      const affected =
+        "sides" in options ? completeSides(options, context) : completeNodes(options, context);
+      return { ...affected, lost: options.lost ?? "both" };
     }
     case "clock-step":
-      return { ...select(options, frame), stepMs: options.stepMs };
+      return { ...completeNodes(options, context), stepMs: options.stepMs };
     default:
-      return select(options, frame);
+      return completeNodes(options, context);
   }
 }
 
+function completeOutage(
+  { fault, forgets, loses }: Extract<FaultOptions, { fault: `store-${string}` }>,
+  { report }: ScenarioContext,
+): FaultDetails {
+  if (loses === undefined) return forgets ? { forgets } : {};
+
+  const reject = (why: string) =>
+    report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
+  if (forgets) {
+    reject("if forgets is true, because all data is lost");
+  } else if (fault === "store-freezes") {
+    reject("for store-freezes, because a frozen store loses no data");
+  }
+  return { losesMs: toUs(loses) / 1_000 };
+}
+
 /** Whether a list has only nodes of the scenario, counted from 1, and none of them twice. */
-function areNodes(nodes: readonly number[], { regions }: ScenarioFrame): boolean {
+function areValidNodes(nodes: readonly number[], { regions }: ScenarioContext): boolean {
   const max = regions?.length ?? Number.POSITIVE_INFINITY;
   const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= max;
   return nodes.every(isNode) && new Set(nodes).size === nodes.length;
 }
 
-function select({ nodes }: { readonly nodes?: readonly number[] }, frame: ScenarioFrame) {
-  const { regions, report } = frame;
-  if (nodes !== undefined && (nodes.length === 0 || !areNodes(nodes, frame))) {
+/** Returns the affected nodes, counted from 0. The default is all. */
+function completeNodes(
+  { nodes }: { readonly nodes?: readonly number[] },
+  context: ScenarioContext,
+) {
+  const { regions, report } = context;
+  if (nodes !== undefined && (nodes.length === 0 || !areValidNodes(nodes, context))) {
     const expected = `a list of nodes from 1 ${regions ? `to ${regions.length}` : "on"}`;
     report({ path: ["nodes"], expected, got: show(nodes) });
   }
@@ -197,42 +216,46 @@ function select({ nodes }: { readonly nodes?: readonly number[] }, frame: Scenar
 }
 
 /** Returns the sides as lists of nodes, and all nodes that are on a side. */
-function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
+function completeSides(options: OutputOf<typeof betweenNodes>, context: ScenarioContext) {
   const { sides, store } = options;
-  const { regions = [], report } = frame;
-  const lists = sides.map((side) =>
-    typeof side === "string"
-      ? regions.flatMap((region, node) => (region === side ? node + 1 : []))
-      : side,
-  );
-  const hasEmpty = regions.length > 0 && lists.some((nodes) => nodes.length === 0);
-  if (lists.length < 2 || hasEmpty || !areNodes(lists.flat(), frame))
+  const { regions = [], report } = context;
+  const nodesIn = (name: string) =>
+    regions.flatMap((region, node) => (region === name ? node + 1 : []));
+  const nodesBySide = sides.map((side) => (typeof side === "string" ? nodesIn(side) : side));
+  const allNodes = nodesBySide.flat();
+
+  // If the scenario's nodes are invalid, the size of a region is unknown.
+  const hasEmptySide = regions.length > 0 && nodesBySide.some((side) => side.length === 0);
+  if (sides.length < 2 || hasEmptySide || !areValidNodes(allNodes, context)) {
     report({ path: ["sides"], expected: SIDES, got: show(sides) });
-  const bounds = { min: 1, max: Math.max(lists.length, 1), whole: true };
-  const divided = {
-    nodes: lists.flat().map((node) => node - 1),
-    sides: lists.map((nodes) => nodes.toSorted((one, other) => one - other)),
+  }
+
+  const partition = {
+    nodes: allNodes.map((node) => node - 1),
+    sides: nodesBySide.map((side) => side.toSorted((a, b) => a - b)),
   };
-  if (store === undefined) return divided;
+  if (store === undefined) return partition;
+
+  const bounds = { min: 1, max: Math.max(sides.length, 1), whole: true };
   attempt(() => validateNumber("store", store, bounds), report);
-  return { ...divided, storeSide: store };
+  return { ...partition, storeSide: store };
 }
 
-function doOverlap(one: CheckedFault, other: CheckedFault): boolean {
-  if (one.sides || other.sides) return false;
+function doOverlap(a: CheckedFault, b: CheckedFault): boolean {
+  // Several partitions between nodes can apply at once.
+  if (a.sides || b.sides) return false;
+
   const kindOf = ({ fault }: CheckedFault) => (fault.startsWith("store-") ? "store" : fault);
-  const shareNodes = one.nodes.length === 0 || one.nodes.some((node) => other.nodes.includes(node));
-  const shareTime = one.atUs < other.untilUs && other.atUs < one.untilUs;
-  return kindOf(one) === kindOf(other) && shareNodes && shareTime;
+  const shareNodes = a.nodes.length === 0 || a.nodes.some((node) => b.nodes.includes(node));
+  const shareTime = a.atUs < b.untilUs && b.atUs < a.untilUs;
+  return kindOf(a) === kindOf(b) && shareNodes && shareTime;
 }
 
 /** Returns the store's failovers in order. Each loses the writes after `keptUs`, up to `atUs`, in virtual time. */
 export function listFailovers(faults: readonly CheckedFault[], startUs: number) {
-  return faults
-    .filter(({ losesMs }) => losesMs !== undefined)
-    .map(({ atUs, losesMs }) => ({
-      atUs: startUs + atUs,
-      keptUs: startUs + atUs - 1_000 * losesMs!,
-    }))
-    .sort((one, other) => one.atUs - other.atUs);
+  const failovers = faults.flatMap(({ atUs, losesMs }) => {
+    if (losesMs === undefined) return [];
+    return { atUs: startUs + atUs, keptUs: startUs + atUs - 1_000 * losesMs };
+  });
+  return failovers.sort((a, b) => a.atUs - b.atUs);
 }

@@ -49,8 +49,8 @@ export const DEFAULT_NETWORK: CheckedNetwork = {
   betweenRegions: { latencyMs: 40, jitterMs: 2, loss: 0 },
 };
 
-/** Fills in missing options from `standard`. */
-export function completeNetwork(standard: CheckedNetwork, given?: NetworkOptions): CheckedNetwork {
-  const betweenRegions = { ...standard.betweenRegions, ...given?.betweenRegions };
-  return { ...standard, ...given, betweenRegions };
+/** Fills in missing options from `defaults`. */
+export function completeNetwork(defaults: CheckedNetwork, given?: NetworkOptions): CheckedNetwork {
+  const betweenRegions = { ...defaults.betweenRegions, ...given?.betweenRegions };
+  return { ...defaults, ...given, betweenRegions };
 }

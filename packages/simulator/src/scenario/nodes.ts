@@ -10,7 +10,7 @@ import {
   section,
   whole,
 } from "tidegate-schema";
-import { createNameSchema, DAY_MS, type Findings } from "./shared-schemas.ts";
+import { createNameSchema, DAY_MS, type ProblemSink } from "./shared-schemas.ts";
 
 const MAX_NODES = 200;
 const MAX_REGIONS = 16;
@@ -33,27 +33,34 @@ export const nodes: Schema<ScenarioNodesOptions> = section(entries, "{ count: 5 
 /** Returns the region of each node, or "" for each if there are no regions. Undefined if the nodes are invalid. */
 export function assignRegions(
   { count, regions }: ScenarioNodesOptions,
-  { report, isWrong }: Findings,
+  { report, isWrong }: ProblemSink,
 ): readonly string[] | undefined {
-  const reject = (name: string, expected: string, got: string) =>
-    void report({ path: ["nodes", name], expected, got });
   if (isWrong(["nodes", "regions"])) return undefined;
+
+  const reject = (name: string, expected: string, got: string): undefined => {
+    report({ path: ["nodes", name], expected, got });
+  };
+
   if (regions === undefined) {
-    if (count !== undefined) return new Array<string>(count).fill("");
-    return reject("count", `a whole number from 1 to ${MAX_NODES}`, "nothing");
+    if (count === undefined) {
+      return reject("count", `a whole number from 1 to ${MAX_NODES}`, "nothing");
+    }
+    return new Array<string>(count).fill("");
   }
-  const counts = Object.entries(regions);
-  if (counts.length < 1 || counts.length > MAX_REGIONS) {
+
+  const sizes = Object.entries(regions);
+  if (sizes.length < 1 || sizes.length > MAX_REGIONS) {
     const expected = `a map with the nodes of 1 to ${MAX_REGIONS} regions, such as ${REGIONS_EXAMPLE}`;
     return reject("regions", expected, show(regions));
   }
-  const all = counts.flatMap(([region, length]) => new Array<string>(length).fill(region));
-  if (all.length > MAX_NODES)
-    return reject("regions", `a map with at most ${MAX_NODES} nodes in all`, show(all.length));
-  if (count === undefined || count === all.length) return all;
-  return reject(
-    "count",
-    `left out or ${all.length}, the number of nodes in all regions`,
-    show(count),
-  );
+
+  const regionByNode = sizes.flatMap(([region, size]) => new Array<string>(size).fill(region));
+  const total = regionByNode.length;
+  if (total > MAX_NODES) {
+    return reject("regions", `a map with at most ${MAX_NODES} nodes in all`, show(total));
+  }
+  if (count !== undefined && count !== total) {
+    return reject("count", `left out or ${total}, the number of nodes in all regions`, show(count));
+  }
+  return regionByNode;
 }

@@ -20,7 +20,7 @@ export const MAX_KEYS = 1_000_000;
 export const REQUESTS_EXPECTED = "a list of requests, such as [{ atMs: 0, key: a }]";
 
 function validateTime(atMs: unknown): void {
-  if (Number.isFinite(atMs) && (atMs as number) >= 0) return;
+  if (typeof atMs === "number" && Number.isFinite(atMs) && atMs >= 0) return;
   throw optionError("atMs", "milliseconds since the first request", atMs);
 }
 
@@ -58,44 +58,64 @@ export interface Replay {
   readonly dropped: number;
 }
 
+interface ReplayOptions {
+  /** The start and the end of the stream. */
+  readonly fromUs: number;
+  readonly untilUs: number;
+  /** Multiplies the cost of each request. */
+  readonly costFactor: number;
+}
+
 /** Checks requests up to the first invalid one, and sorts them. Those after the end of the stream are dropped. */
 export function prepareReplay(
   requests: Iterable<ReplayedRequest>,
-  { fromUs, untilUs, factor }: Readonly<Record<"fromUs" | "untilUs" | "factor", number>>,
+  { fromUs, untilUs, costFactor }: ReplayOptions,
   report: ReportProblem,
 ): Replay {
-  const taken: { readonly atUs: number; readonly key: number; readonly cost: number }[] = [];
-  const names = new Map<string, number>();
+  const kept: { readonly atUs: number; readonly keyIndex: number; readonly cost: number }[] = [];
+  const keyIndexes = new Map<string, number>();
   let count = 0;
-  // There can be millions, so this calls the checks without their schema, which takes several times as long.
-  const takeAll = () => {
+
+  const readAll = () => {
     for (const request of requests) {
       count += 1;
       if (count > MAX_REQUESTS) return;
-      const { atMs, key, cost = 1 } = request ?? {};
-      validateTime(atMs);
-      validateKey(key);
-      validateCost(cost);
-      validateCost(cost * factor);
+
+      const { atMs, key, cost } = validateRequest(request, costFactor);
       const atUs = fromUs + Math.round(atMs * 1_000);
       if (atUs >= untilUs) continue;
-      if (!names.has(key)) names.set(key, names.size);
-      taken.push({ atUs, key: names.get(key)!, cost: cost * factor });
+
+      const keyIndex = keyIndexes.get(key) ?? keyIndexes.size;
+      keyIndexes.set(key, keyIndex);
+      kept.push({ atUs, keyIndex, cost: cost * costFactor });
     }
   };
-  attempt(takeAll, (problem) => report(below([count - 1], problem)));
+  attempt(readAll, (problem) => report(below([count - 1], problem)));
+
   const reject = (expected: string, got: string) =>
     report({ path: [], wrong: `must have ${expected}`, got });
   if (count === 0) reject("at least one request", "none");
   if (count > MAX_REQUESTS) reject(`${MAX_REQUESTS} requests at most`, "more");
-  if (names.size > MAX_KEYS) reject(`${MAX_KEYS} keys at most`, String(names.size));
+  if (keyIndexes.size > MAX_KEYS) reject(`${MAX_KEYS} keys at most`, String(keyIndexes.size));
+
   // Servers log a request when it ends, so logs are not exactly in order of arrival.
-  taken.sort((one, other) => one.atUs - other.atUs);
+  kept.sort((a, b) => a.atUs - b.atUs);
   return {
-    timesUs: Float64Array.from(taken, ({ atUs }) => atUs),
-    keys: Uint32Array.from(taken, ({ key }) => key),
-    costs: Float64Array.from(taken, ({ cost }) => cost),
-    names: [...names.keys()],
-    dropped: count - taken.length,
+    timesUs: Float64Array.from(kept, ({ atUs }) => atUs),
+    keys: Uint32Array.from(kept, ({ keyIndex }) => keyIndex),
+    costs: Float64Array.from(kept, ({ cost }) => cost),
+    names: [...keyIndexes.keys()],
+    dropped: count - kept.length,
   };
+}
+
+/** There can be millions of requests, so this calls the checks without their schema, which is several times slower. */
+function validateRequest(request: ReplayedRequest, costFactor: number): Required<ReplayedRequest> {
+  // Despite its type, a user's list may contain null.
+  const { atMs, key, cost = 1 } = request ?? {};
+  validateTime(atMs);
+  validateKey(key);
+  validateCost(cost);
+  validateCost(cost * costFactor);
+  return { atMs, key, cost };
 }

@@ -19,8 +19,7 @@ import {
   whole,
   withUnit,
 } from "tidegate-schema";
-import { backend, completeBackend } from "./backend.ts";
-import { createNameSchema, DAY_MS, type Findings, orElse, toUs } from "./shared-schemas.ts";
+import { backend as backendSchema, completeBackend } from "./backend.ts";
 import {
   type CheckedConfiguration,
   completeConfiguration,
@@ -29,6 +28,7 @@ import {
 import { completeFaults, type FaultOptions, fault } from "./faults.ts";
 import { completeNetwork, DEFAULT_NETWORK, network } from "./network.ts";
 import { assignRegions, nodes } from "./nodes.ts";
+import { createNameSchema, DAY_MS, orElse, type ProblemSink, toUs } from "./shared-schemas.ts";
 import {
   type CheckedTraffic,
   completeStream,
@@ -65,7 +65,7 @@ export const scenarioEntries = {
   /** Latency and loss between the nodes and the store. */
   network: optional(network),
   /** The {@link BackendOptions | backend} that serves allowed requests. Without it, they are only checked. */
-  backend: optional(backend),
+  backend: optional(backendSchema),
   /** 1 to 16 {@link TrafficOptions | streams of requests}. Every configuration receives the same requests. */
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),
   /** 1 to 8 configurations to compare, by name. */
@@ -78,6 +78,7 @@ export const scenarioEntries = {
   /** {@link FaultOptions | Faults} to inject. Default: none. */
   faults: optional(
     list(
+      // An invalid fault is replaced by a harmless one, so that the others keep their indexes.
       orElse<FaultOptions>(fault, { fault: "reload", at: 0 }),
       `a list of at most ${MAX_FAULTS} faults`,
       { max: MAX_FAULTS },
@@ -95,30 +96,18 @@ export type Scenario = SectionOf<typeof scenarioEntries>;
 export interface CheckedScenario extends Readonly<ReturnType<typeof completeScenario>> {}
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
-export function completeScenario(scenario: Scenario, findings: Findings) {
-  const durationUs = chooseDuration(scenario, findings);
-  const regions = assignRegions(scenario.nodes, findings);
-  const hasBackend = scenario.backend !== undefined || findings.isWrong(["backend"]);
-  const frame = { ...findings, durationUs, regions, hasBackend };
+export function completeScenario(scenario: Scenario, sink: ProblemSink) {
+  const { backend, churn, faults = [] } = scenario;
+  const durationUs = chooseDurationUs(scenario, sink);
+  const regions = assignRegions(scenario.nodes, sink);
+  const hasBackend = backend !== undefined || sink.isWrong(["backend"]);
+  const context = { ...sink, durationUs, regions, hasBackend };
   const traffic = scenario.traffic.map<CheckedTraffic>((stream, index) =>
-    completeStream(stream, index, frame),
+    completeStream(stream, index, context),
   );
-  const configurations = Object.entries(scenario.configurations);
-  if (configurations.length < 1 || configurations.length > MAX_CONFIGURATIONS) {
-    const expected = `a map with 1 to ${MAX_CONFIGURATIONS} configurations by name`;
-    findings.report({
-      path: ["configurations"],
-      expected,
-      got: `${configurations.length} of them`,
-    });
-  }
-  const { churn, faults = [] } = scenario;
-  if (
-    churn &&
-    (faults.length > 0 ||
-      configurations.some(([, configuration]) => configuration?.coordination !== "gossip"))
-  )
-    findings.report({ path: ["churn"], wrong: 'needs the coordination "gossip", and no faults' });
+  checkConfigurationCount(scenario, sink);
+  checkChurn(scenario, sink);
+
   return {
     name: scenario.name,
     seed: scenario.seed ?? 1,
@@ -133,33 +122,66 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
     regions: regions ?? [],
     clockSkewMs: scenario.nodes.clockSkewMs ?? 0,
     network: completeNetwork(DEFAULT_NETWORK, scenario.network),
-    backend: findings.isWrong(["backend", "latency"])
-      ? undefined
-      : scenario.backend && completeBackend(scenario.backend),
+    backend:
+      backend && !sink.isWrong(["backend", "latency"]) ? completeBackend(backend) : undefined,
     traffic,
-    configurations: configurations.flatMap<CheckedConfiguration>(
-      ([name, options]) => completeConfiguration(name, options, { ...frame, traffic }) ?? [],
+    configurations: Object.entries(scenario.configurations).flatMap<CheckedConfiguration>(
+      ([name, options]) => completeConfiguration(name, options, { ...context, traffic }) ?? [],
     ),
-    faults: completeFaults(faults, frame),
+    faults: completeFaults(faults, context),
   };
 }
 
-/** Returns microseconds. */
-function chooseDuration({ duration, traffic }: Scenario, { report, isWrong }: Findings): number {
-  if (isWrong(["duration"])) return toUs(DURATION.maxMs);
-  if (duration !== undefined) return toUs(duration);
-  let endUs = 0;
-  for (const { requests = [], from = 0, until = 0 } of traffic) {
-    const [fromUs, untilUs] = [toUs(from), toUs(until)];
-    for (const request of requests)
-      endUs = Math.max(endUs, untilUs || fromUs + 1_000 * (request?.atMs || 0) + 1);
+function checkConfigurationCount({ configurations }: Scenario, { report }: ProblemSink): void {
+  const count = Object.keys(configurations).length;
+  if (count >= 1 && count <= MAX_CONFIGURATIONS) return;
+
+  const expected = `a map with 1 to ${MAX_CONFIGURATIONS} configurations by name`;
+  report({ path: ["configurations"], expected, got: `${count} of them` });
+}
+
+function checkChurn(
+  { churn, faults = [], configurations }: Scenario,
+  { report }: ProblemSink,
+): void {
+  const allGossip = Object.values(configurations).every(
+    ({ coordination }) => coordination === "gossip",
+  );
+  if (churn && (faults.length > 0 || !allGossip)) {
+    report({ path: ["churn"], wrong: 'needs the coordination "gossip", and no faults' });
   }
-  if (endUs === 0)
+}
+
+/** If the duration is invalid or missing, returns the longest one, so that no other time seems to be too late. */
+function chooseDurationUs(
+  { duration, traffic }: Scenario,
+  { report, isWrong }: ProblemSink,
+): number {
+  const longestUs = toUs(DURATION.maxMs);
+  if (isWrong(["duration"])) return longestUs;
+  if (duration !== undefined) return toUs(duration);
+
+  const endUs = Math.max(0, ...traffic.map(findEndOfReplayUs));
+  if (endUs === 0) {
     report({
       path: ["duration"],
       wrong: "is missing: write a duration such as 30s, or replay a log",
     });
-  return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : toUs(DURATION.maxMs);
+  }
+  return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : longestUs;
+}
+
+/** Returns a stream's `until`, or else the time just after its last request; 0 if it has no recorded requests. */
+function findEndOfReplayUs({ requests = [], from = 0, until = 0 }: TrafficOptions): number {
+  const fromUs = toUs(from);
+  const untilUs = toUs(until);
+  let endUs = 0;
+  for (const request of requests) {
+    // The requests are not validated yet.
+    const atUs = fromUs + 1_000 * (request?.atMs || 0);
+    endUs = Math.max(endUs, untilUs || atUs + 1);
+  }
+  return endUs;
 }
 
 const checkedScenario = convert(
@@ -186,8 +208,10 @@ export function validateScenario(
   scenario: Scenario,
 ): { readonly checked: CheckedScenario } | { readonly problems: readonly ScenarioProblem[] } {
   const parsed = parse(checkedScenario, scenario);
+  // Unlike a file, code may write a duration as a number of milliseconds.
   const problems = parsed.problems.filter(({ isValidInCode }) => !isValidInCode);
   if (problems.length === 0) return { checked: parsed.value! };
+
   return {
     problems: problems.map((found) => {
       const problem = found.path.length === 0 ? { ...found, path: ["scenario"] } : found;

@@ -1,5 +1,6 @@
-// Schemas that several parts of a scenario use. They return values as they are written, so their types are those that
-// users write. Each part then has a function that compares it with the other parts, and fills in its defaults.
+// Schemas that several sections of a scenario use. A scenario is read in two passes. First, schemas check each value by
+// itself, and leave it as it is written, so their types are those that users write. Then each section's `complete…`
+// function compares it with the other sections, and fills in its defaults.
 
 import { optionError, parseDuration } from "tidegate/internal/options";
 import {
@@ -17,16 +18,16 @@ import {
 } from "tidegate-schema";
 import * as v from "valibot";
 
-/** Receives the problems between the parts of a scenario. */
-export interface Findings {
+/** Receives the problems of the second pass. */
+export interface ProblemSink {
   /** Drops a problem whose path has one already. */
   readonly report: ReportProblem;
   /** Whether the value at a path is invalid, and therefore left out or replaced. */
   readonly isWrong: (path: Path) => boolean;
 }
 
-/** Other parts of the scenario that streams and faults refer to. */
-export interface ScenarioFrame extends Findings {
+/** The facts about a scenario that its streams, faults and configurations are checked against. */
+export interface ScenarioContext extends ProblemSink {
   readonly durationUs: number;
   /** The region of each node; undefined if the nodes are invalid. */
   readonly regions: readonly string[] | undefined;

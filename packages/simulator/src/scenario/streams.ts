@@ -11,6 +11,8 @@ import {
   list,
   named,
   optional,
+  type Path,
+  type ReportProblem,
   refine,
   type Schema,
   type SectionOf,
@@ -20,8 +22,15 @@ import {
   word,
 } from "tidegate-schema";
 import { formatInstant, parseInstant, readOffset } from "../logs/parse-instant.ts";
-import { anyNumber, createNameSchema, instant, type ScenarioFrame, span, toUs } from "./shared-schemas.ts";
 import { prepareReplay, REQUESTS_EXPECTED, type ReplayedRequest, requestKey } from "./replay.ts";
+import {
+  anyNumber,
+  createNameSchema,
+  instant,
+  type ScenarioContext,
+  span,
+  toUs,
+} from "./shared-schemas.ts";
 
 const MAX_KEYS = 100_000;
 const MILLION = 1_000_000;
@@ -56,16 +65,19 @@ const listedKeys = list(requestKey, `a list of 1 to ${MAX_KEYS} keys`, {
 });
 
 function validateRequests(field: string, value: unknown): Iterable<ReplayedRequest> {
-  if (typeof value === "object" && Symbol.iterator in Object(value)) return value as never;
+  if (typeof value === "object" && value !== null && Symbol.iterator in value) {
+    // prepareReplay() checks the items.
+    return value as Iterable<ReplayedRequest>;
+  }
   throw optionError(field, REQUESTS_EXPECTED, value);
 }
 
 function validateStart(field: string, value: unknown): string {
-  if (typeof value === "string" && parseInstant(value)! > 0) return value;
+  if (typeof value === "string" && (parseInstant(value) ?? 0) > 0) return value;
   throw optionError(field, 'a date such as "2026-01-31T12:00:00+01:00"', value);
 }
 
-function costFrom(min: number): Schema<Cost> {
+function createCostSchema(min: number): Schema<Cost> {
   const units = whole(min, 1_000 * MILLION);
   const byUnit = named(createNameSchema(64), units, "{ tokens: 500 }");
   return either((input) => describeKind(input) === "a map", byUnit, units);
@@ -89,9 +101,9 @@ export const streamEntries = {
   /** Share of the traffic for each node, such as [8, 1, 1]. Only with spread "random". Default: equal shares. */
   weights: optional(list(anyNumber, "a list of numbers, one for each node")),
   /** Units that each request takes: a number, or one for each unit. The report counts the first. Default 1. */
-  cost: optional(costFrom(1)),
+  cost: optional(createCostSchema(1)),
   /** The true cost, which replaces `cost` when the backend has answered. The report counts it. Default: `cost`. */
-  used: optional(costFrom(0)),
+  used: optional(createCostSchema(0)),
   /** The plan that the requests choose, in each configuration that has plans. */
   plan: optional(createNameSchema(64)),
   /** Start of the stream, from the start of the scenario. Default 0. */
@@ -114,90 +126,113 @@ export type TrafficOptions = SectionOf<typeof streamEntries>;
 export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStream>> {}
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
-export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {
+export function completeStream(options: TrafficOptions, index: number, context: ScenarioContext) {
   const { burst, requests, start, cost = 1, used, plan } = options;
   const fromUs = toUs(options.from ?? 0);
-  const untilUs = options.until === undefined ? frame.durationUs : toUs(options.until);
+  const untilUs = options.until === undefined ? context.durationUs : toUs(options.until);
   const path = ["traffic", index];
-  checkCombination(options, path, frame);
-  if (fromUs >= untilUs || untilUs > frame.durationUs) {
-    const endMs = frame.durationUs / 1_000;
+
+  checkCombination(options, path, context);
+  if (fromUs >= untilUs || untilUs > context.durationUs) {
+    const endMs = context.durationUs / 1_000;
     const expected = `after the start of the stream and at most the scenario's duration, ${endMs} ms`;
-    frame.report({ path: [...path, "until"], expected, got: show(options.until) });
+    context.report({ path: [...path, "until"], expected, got: show(options.until) });
   }
+
+  const costFactor = typeof cost === "number" ? cost : 1;
+  const reportRequest: ReportProblem = (problem) =>
+    context.report(below([...path, "requests"], problem));
   return {
     name: options.name ?? `traffic ${index + 1}`,
     /** Requests per second; 0 if there are only bursts. */
     rate: options.rate ?? 0,
     arrivals: options.arrivals ?? "poisson",
-    burst: burst && { everyUs: toUs(burst.every), requests: burst.requests },
+    burst: burst ? { everyUs: toUs(burst.every), requests: burst.requests } : undefined,
     keys: listKeys(options.keys),
     spread: options.spread ?? "random",
     /** Weight of each node. */
-    weights: options.weights ?? frame.regions?.map(() => 1) ?? [],
+    weights: options.weights ?? context.regions?.map(() => 1) ?? [],
     cost,
     used,
     /** The units of a request in the report. */
     units: unitsOf(cost, used),
     plan,
     /** The date at which the scenario begins, by this stream. */
-    start: start && formatInstant(parseInstant(start)! - fromUs / 1_000, readOffset(start)),
-    replay:
-      requests &&
-      prepareReplay(
-        requests,
-        { fromUs, untilUs, factor: typeof cost === "number" ? cost : 1 },
-        (problem) => frame.report(below([...path, "requests"], problem)),
-      ),
+    start: start ? moveBack(start, fromUs) : undefined,
+    replay: requests
+      ? prepareReplay(requests, { fromUs, untilUs, costFactor }, reportRequest)
+      : undefined,
     fromUs,
     untilUs,
   };
 }
 
+/** Returns the date that is `us` before a valid one, with the same offset from UTC. */
+function moveBack(date: string, us: number): string {
+  return formatInstant(parseInstant(date)! - us / 1_000, readOffset(date));
+}
+
 /** Returns the true cost in the first unit of the estimate. */
 function unitsOf(cost: Cost, used: Cost | undefined): number {
   if (typeof cost === "number") return typeof used === "number" ? used : cost;
-  const [unit, units] = Object.entries(cost)[0] ?? ["", 1];
-  return (typeof used === "object" ? used[unit] : undefined) ?? units;
+
+  const [unit, estimate] = Object.entries(cost)[0] ?? ["", 1];
+  return typeof used === "object" ? (used[unit] ?? estimate) : estimate;
 }
 
+/** Reports options that are missing, or that contradict each other. */
 function checkCombination(
   options: TrafficOptions,
-  path: readonly (string | number)[],
-  { regions, report, isWrong, hasBackend }: ScenarioFrame,
+  path: Path,
+  { regions, report, isWrong, hasBackend }: ScenarioContext,
 ): void {
+  const { cost = 1, used = cost, weights, spread = "random" } = options;
+  // An invalid option was written, although `options` lacks it.
   const has = (name: keyof TrafficOptions) => name in options || isWrong([...path, name]);
   const reject = (name: keyof TrafficOptions, expected: string) =>
     report({ path: [...path, name], expected, got: show(options[name]) });
+
   if (has("requests")) {
-    for (const name of ["rate", "arrivals", "burst", "keys", "used"] as const)
+    for (const name of ["rate", "arrivals", "burst", "keys", "used"] as const) {
       if (has(name)) reject(name, "left out if the stream replays requests");
-    if (typeof options.cost === "object") reject("cost", "a number if the stream replays requests");
+    }
+    if (typeof cost === "object") reject("cost", "a number if the stream replays requests");
   } else {
-    if (!has("rate") && !has("burst"))
+    if (!has("rate") && !has("burst")) {
       reject("rate", "a number of requests per second, unless burst is set");
+    }
     if (!has("keys")) reject("keys", `a map such as ${KEYS_EXAMPLE}`);
     if (has("start")) reject("start", "left out unless the stream replays requests");
   }
+
   if (has("used") && !hasBackend) reject("used", "left out unless the scenario has a backend");
-  const { cost = 1, used = cost } = options;
-  if (JSON.stringify(cost) === "{}") reject("cost", "a number, or a map with a unit");
-  const isKnown = (unit: string) => Object.hasOwn(Object(cost), unit);
-  if (
-    !isWrong([...path, "cost"]) &&
-    (typeof used !== typeof cost || !Object.keys(used).every(isKnown))
-  )
+  if (typeof cost === "object" && Object.keys(cost).length === 0) {
+    reject("cost", "a number, or a map with a unit");
+  }
+  if (!isWrong([...path, "cost"]) && !hasUnitsOf(used, cost)) {
     reject("used", "in the units of cost");
-  const { weights, spread = "random" } = options;
+  }
+
   if (weights === undefined) return;
   if (spread !== "random") reject("weights", `left out unless spread is random, not ${spread}`);
-  const fitsNodes = weights.length === (regions ?? weights).length;
-  if (fitsNodes && weights.every((weight) => weight >= 0) && weights.some((weight) => weight > 0))
-    return;
-  const length = regions === undefined ? "" : `${regions.length} `;
-  reject("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
+  if (!areValidWeights(weights, regions?.length)) {
+    const length = regions === undefined ? "" : `${regions.length} `;
+    reject("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
+  }
 }
 
+function hasUnitsOf(used: Cost, cost: Cost): boolean {
+  if (typeof used === "number" || typeof cost === "number") return typeof used === typeof cost;
+  return Object.keys(used).every((unit) => Object.hasOwn(cost, unit));
+}
+
+/** @param nodes undefined if their number is invalid. */
+function areValidWeights(weights: readonly number[], nodes: number | undefined): boolean {
+  if (nodes !== undefined && weights.length !== nodes) return false;
+  return weights.every((weight) => weight >= 0) && weights.some((weight) => weight > 0);
+}
+
+/** Returns the keys of a stream, each with its relative frequency. */
 function listKeys(keys: TrafficOptions["keys"] = []) {
   if (!("count" in keys)) return { names: keys, weights: keys.map(() => 1) };
   const { count: length, prefix = "user:", distribution, exponent = 1 } = keys;

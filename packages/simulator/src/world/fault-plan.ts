@@ -1,20 +1,25 @@
-// Schedules the faults of a scenario in virtual time.
+// Schedules the faults of a scenario in virtual time. scenario/faults.ts describes each kind.
 
 import type { CheckedFault } from "../scenario/faults.ts";
 import { completeNetwork } from "../scenario/network.ts";
 import type { Cut, NetworkPartition, SimulatedNetwork } from "./simulated-network.ts";
-import type { SimulatedNode } from "./simulated-node.ts";
-import type { Return, SimulatedStore } from "./simulated-store.ts";
+import type { Recovery, SimulatedStore } from "./simulated-store.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-type FaultyNode = Pick<
-  SimulatedNode,
-  "crash" | "restart" | "pause" | "resume" | "redeploy" | "reload" | "step"
-> &
-  Partial<Pick<SimulatedNode, "stop">>;
+/** The faults that a node can suffer. */
+export interface FaultyNode {
+  crash(): void;
+  /** A graceful shutdown. Only `churn` plans it, which needs nodes with gossip. */
+  stop?(): void;
+  restart(options: { readonly keepsFiles: boolean }): void;
+  redeploy(): void;
+  reload(): void;
+  pause(): void;
+  resume(): void;
+  stepClock(stepUs: number): void;
+}
 
-/** The parts of a simulation that faults act on. */
-export interface Victims {
+interface FaultTargets {
   readonly time: VirtualTime;
   readonly network: SimulatedNetwork;
   /** One store, or one for each region. */
@@ -22,92 +27,115 @@ export interface Victims {
   readonly nodes: readonly FaultyNode[];
 }
 
-/** Schedules all faults. `startUs` is the start of the traffic. */
-export function planFaults(
-  faults: readonly CheckedFault[],
-  victims: Victims,
-  startUs: number,
-): void {
-  const { time } = victims;
-  for (const fault of faults) {
-    const { begin, end } = createEffect(fault, victims);
-    time.at(startUs + fault.atUs, begin);
-    if (end !== undefined) time.at(startUs + fault.untilUs, end);
-  }
-}
-
-interface Effect {
+interface FaultEffect {
   readonly begin: () => void;
+  /** Absent if the fault has no duration. */
   readonly end?: () => void;
 }
 
-function createEffect(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
-  const all = (action: (node: FaultyNode) => void) => () => {
-    for (const index of fault.nodes) action(nodes[index]!);
-  };
-  const restart = all((node) => node.restart(fault.keepsFiles));
-  switch (fault.fault) {
-    case "store-refuses":
-    case "store-hangs":
-    case "store-freezes": {
-      const absence = fault.fault;
-      return {
-        begin: () => {
-          for (const store of stores) store.leave(absence);
-        },
-        end: () => {
-          for (const store of stores) store.comeBack(returnOf(fault));
-        },
-      };
-    }
-    case "crash":
-      return { begin: all((node) => node.crash()), end: restart };
-    case "pause":
-      return { begin: all((node) => node.pause()), end: all((node) => node.resume()) };
-    case "restart":
-      if (fault.untilUs === fault.atUs) return { begin: all((node) => node.redeploy()) };
-      return { begin: all((node) => node.stop!()), end: restart };
-    case "reload":
-      return { begin: all((node) => node.reload()) };
-    case "clock-step":
-      return { begin: all((node) => node.step(fault.stepMs! * 1_000)) };
-    case "partition":
-      if (fault.sides !== undefined) {
-        const partition = partitionOf(fault);
-        return {
-          begin: () => void network.partitions.add(partition),
-          end: () => void network.partitions.delete(partition),
-        };
-      }
-      return {
-        begin: () => {
-          for (const index of fault.nodes) network.cuts.set(index, fault.lost as Cut);
-        },
-        end: () => {
-          for (const index of fault.nodes) network.cuts.delete(index);
-        },
-      };
-    case "network": {
-      const before = network.options;
-      return {
-        begin: () => {
-          network.options = completeNetwork(before, fault.network);
-        },
-        end: () => {
-          network.options = before;
-        },
-      };
-    }
+/** @param startUs the start of the traffic, from which the times of the faults count. */
+export function planFaults(
+  faults: readonly CheckedFault[],
+  targets: FaultTargets,
+  startUs: number,
+): void {
+  for (const fault of faults) {
+    const { begin, end } = createEffect(fault, targets);
+    targets.time.at(startUs + fault.atUs, begin);
+    if (end !== undefined) targets.time.at(startUs + fault.untilUs, end);
   }
 }
 
-function partitionOf({ sides, storeSide, lost }: CheckedFault): NetworkPartition {
-  const sideOf: number[] = [];
-  for (const [side, nodes] of sides!.entries()) for (const node of nodes) sideOf[node - 1] = side;
-  return { sideOf, storeSide: storeSide && storeSide - 1, lost: lost as NetworkPartition["lost"] };
+function createEffect(fault: CheckedFault, { network, stores, nodes }: FaultTargets): FaultEffect {
+  const { fault: kind, keepsFiles = false, stepMs = 0 } = fault;
+  const onEachStore = (action: (store: SimulatedStore) => void) => () => {
+    for (const store of stores) action(store);
+  };
+  const onEachNode = (action: (node: FaultyNode) => void) => () => {
+    for (const index of fault.nodes) action(nodes[index]!);
+  };
+  const restart = onEachNode((node) => node.restart({ keepsFiles }));
+
+  switch (kind) {
+    case "store-refuses":
+    case "store-hangs":
+    case "store-freezes":
+      return {
+        begin: onEachStore((store) => store.beginOutage(kind)),
+        end: onEachStore((store) => store.endOutage(recoveryOf(fault))),
+      };
+    case "crash":
+      return { begin: onEachNode((node) => node.crash()), end: restart };
+    case "pause":
+      return {
+        begin: onEachNode((node) => node.pause()),
+        end: onEachNode((node) => node.resume()),
+      };
+    case "restart":
+      // Only the restarts of `churn` have a duration, for which the node is down.
+      if (fault.untilUs === fault.atUs) return { begin: onEachNode((node) => node.redeploy()) };
+      return { begin: onEachNode((node) => node.stop?.()), end: restart };
+    case "reload":
+      return { begin: onEachNode((node) => node.reload()) };
+    case "clock-step":
+      return { begin: onEachNode((node) => node.stepClock(stepMs * 1_000)) };
+    case "partition":
+      return fault.sides ? separateSides(fault, network) : cutOffFromStore(fault, network);
+    case "network":
+      return degradeNetwork(fault, network);
+  }
 }
 
-function returnOf({ forgets, losesMs }: CheckedFault): Return {
+function recoveryOf({ forgets, losesMs }: CheckedFault): Recovery {
   if (losesMs !== undefined) return "replica";
-  return forgets ? "empty" : "whole";
+  return forgets ? "empty" : "unchanged";
+}
+
+function separateSides(
+  { sides = [], storeSide, lost }: CheckedFault,
+  network: SimulatedNetwork,
+): FaultEffect {
+  // A fault numbers nodes and sides from 1, the network from 0.
+  const sideOf: number[] = [];
+  for (const [side, nodes] of sides.entries()) {
+    for (const node of nodes) sideOf[node - 1] = side;
+  }
+  const partition: NetworkPartition = {
+    sideOf,
+    storeSide: storeSide === undefined ? undefined : storeSide - 1,
+    lost: lost === "forward" || lost === "back" ? lost : "both",
+  };
+
+  return {
+    begin: () => network.partitions.add(partition),
+    end: () => network.partitions.delete(partition),
+  };
+}
+
+function cutOffFromStore({ nodes, lost }: CheckedFault, network: SimulatedNetwork): FaultEffect {
+  return {
+    begin() {
+      for (const node of nodes) network.cuts.set(node, toCut(lost));
+    },
+    end() {
+      for (const node of nodes) network.cuts.delete(node);
+    },
+  };
+}
+
+function toCut(lost: CheckedFault["lost"]): Cut {
+  if (lost === "questions") return "request";
+  return lost === "answers" ? "response" : "both";
+}
+
+function degradeNetwork(fault: CheckedFault, network: SimulatedNetwork): FaultEffect {
+  const normal = network.options;
+  return {
+    begin() {
+      network.options = completeNetwork(normal, fault.network);
+    },
+    end() {
+      network.options = normal;
+    },
+  };
 }

@@ -1,82 +1,114 @@
-// Skips the time in which all nodes agree and no request comes. That is most of a real log. To the nodes, it is as if
-// all their machines were suspended, and woke shortly before the next request.
+// Skips the time in which no request comes and all nodes agree, which is most of a real log. To the nodes, it is as if
+// all their machines were suspended, and woke shortly before the next request:
+//
+//   request |-- margin --|------ skipped ------|-- margin --| request
+//
+// Idle nodes still gossip and call the store. Their activity in the second margin is extrapolated to the skipped time.
 
 import { dependsOnNodes } from "tidegate/internal/options";
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-/** Rounds of gossip that run before and after a gap. */
-const ROUNDS = 5;
-/** The same for nodes that count each other in the store. After a gap, they need a fresh answer for that. */
-const COUNTING_US = 5_000_000;
+/** The margin for gossip, in rounds. */
+const MARGIN_ROUNDS = 5;
+/** The margin for nodes that count each other in the store. After a gap, they need a fresh response for that. */
+const NODE_COUNT_MARGIN_US = 5_000_000;
 /** No time is skipped this close to a fault, because the nodes recover and the checks measure. */
 const FAULT_MARGIN_US = 120_000_000;
 
-interface World {
+const ACTIVITIES = ["storeCalls", "sent", "sentBytes", "arrived", "arrivedBytes"] as const;
+
+/** Totals of the calls to the store, and of the messages between nodes. */
+type Activity = Record<(typeof ACTIVITIES)[number], number>;
+
+interface IdleCluster {
   readonly time: VirtualTime;
   readonly nodes: readonly SimulatedNode[];
-  /** Returns the totals of calls and messages so far. */
-  readonly readTotals: () => readonly number[];
+  readonly readActivity: () => Activity;
 }
 
 export class IdleTime {
-  /** For each total: its estimated growth in the skipped time. */
-  readonly skipped: number[];
+  /** An estimate of the activity in the skipped time. */
+  readonly skipped: Activity = {
+    storeCalls: 0,
+    sent: 0,
+    sentBytes: 0,
+    arrived: 0,
+    arrivedBytes: 0,
+  };
   readonly #setup: RunSetup;
-  readonly #world: World;
-  /** The time that runs on each side of a gap. Infinity if nothing may be skipped, or idle nodes cost nothing. */
-  readonly #marginUs: number = Number.POSITIVE_INFINITY;
+  readonly #cluster: IdleCluster;
+  readonly #marginUs: number;
 
-  constructor(setup: RunSetup, world: World) {
+  constructor(setup: RunSetup, cluster: IdleCluster) {
     this.#setup = setup;
-    this.#world = world;
-    this.skipped = world.readTotals().map(() => 0);
-    const { isReplay, backend, regions } = setup.scenario;
-    const { gossip, policy, coordination } = setup.configuration;
-    if (!isReplay || backend !== undefined) return;
-    const farMs = new Set(regions).size > 1 ? (gossip?.regionIntervalMs ?? 0) : 0;
-    if (gossip !== undefined) this.#marginUs = ROUNDS * 1_000 * Math.max(gossip.intervalMs, farMs);
-    else if (dependsOnNodes(policy, coordination)) this.#marginUs = COUNTING_US;
+    this.#cluster = cluster;
+    this.#marginUs = chooseMarginUs(setup);
   }
 
-  /** Whether the time until then is worth a call of pass(). */
+  /** Whether the time until then is longer than both margins. */
   isLong(untilUs: number): boolean {
-    return untilUs - this.#world.time.nowUs > 2 * this.#marginUs;
+    return untilUs - this.#cluster.time.nowUs > 2 * this.#marginUs;
   }
 
   /** Lets the time from the last request to the next one pass. */
   async pass(untilUs: number): Promise<void> {
-    const { time, readTotals } = this.#world;
+    const { time } = this.#cluster;
     const lastRequestUs = time.nowUs;
+
     while (this.isLong(untilUs)) {
       await time.runUntil(time.nowUs + this.#marginUs);
-      const wakeUs = Math.min(untilUs, this.#nextFaultUs()) - this.#marginUs;
-      if (wakeUs <= time.nowUs || !this.#doNodesAgree(lastRequestUs)) continue;
-      const scale = (wakeUs - time.nowUs) / this.#marginUs;
-      const before = readTotals();
-      time.suspendUntil(wakeUs);
-      await time.runUntil(wakeUs + this.#marginUs);
-      for (const [index, total] of readTotals().entries())
-        this.skipped[index]! += scale * (total - before[index]!);
+      const wakeUs = Math.min(untilUs, this.#nextFaultMarginUs()) - this.#marginUs;
+      if (wakeUs > time.nowUs && this.#doNodesAgree(lastRequestUs)) await this.#skipTo(wakeUs);
     }
     await time.runUntil(untilUs);
   }
 
-  #nextFaultUs(): number {
+  async #skipTo(wakeUs: number): Promise<void> {
+    const { time, readActivity } = this.#cluster;
+    const skippedMargins = (wakeUs - time.nowUs) / this.#marginUs;
+
+    const before = readActivity();
+    time.suspendUntil(wakeUs);
+    await time.runUntil(wakeUs + this.#marginUs);
+    const after = readActivity();
+
+    for (const name of ACTIVITIES) {
+      this.skipped[name] += skippedMargins * (after[name] - before[name]);
+    }
+  }
+
+  /** Returns the start of the margin around the current or next fault; Infinity if there is none. */
+  #nextFaultMarginUs(): number {
     const { startUs, scenario } = this.#setup;
+    const { nowUs } = this.#cluster.time;
     const ahead = scenario.faults.filter(
-      ({ untilUs }) => startUs + untilUs + FAULT_MARGIN_US > this.#world.time.nowUs,
+      ({ untilUs }) => startUs + untilUs + FAULT_MARGIN_US > nowUs,
     );
     return startUs + Math.min(...ahead.map(({ atUs }) => atUs)) - FAULT_MARGIN_US;
   }
 
   /** Whether each node has the counts that its peers had two rounds after the last request. */
   #doNodesAgree(lastRequestUs: number): boolean {
-    const maxLagUs = this.#world.time.nowUs - lastRequestUs - (2 * this.#marginUs) / ROUNDS;
-    return this.#world.nodes.every((node) => {
+    const { time, nodes } = this.#cluster;
+    const maxLagUs = time.nowUs - lastRequestUs - (2 * this.#marginUs) / MARGIN_ROUNDS;
+    return nodes.every((node) => {
       const { lagMs = 0, keysWaiting = 0 } = node.gossip() ?? {};
       return node.pending === 0 && keysWaiting === 0 && 1_000 * lagMs <= maxLagUs;
     });
   }
+}
+
+/** Returns Infinity if no time may be skipped, or if idle nodes cost nothing to simulate. */
+function chooseMarginUs({ scenario, configuration }: RunSetup): number {
+  const { isReplay, backend, regions } = scenario;
+  const { gossip, policy, coordination } = configuration;
+  if (!isReplay || backend !== undefined) return Number.POSITIVE_INFINITY;
+
+  if (gossip !== undefined) {
+    const regionIntervalMs = new Set(regions).size > 1 ? gossip.regionIntervalMs : 0;
+    return MARGIN_ROUNDS * 1_000 * Math.max(gossip.intervalMs, regionIntervalMs);
+  }
+  return dependsOnNodes(policy, coordination) ? NODE_COUNT_MARGIN_US : Number.POSITIVE_INFINITY;
 }

@@ -4,7 +4,7 @@
 import { calendarWindow, type Limiter } from "tidegate";
 import type { RunSetup } from "../measure/run-setup.ts";
 import { POLICY } from "../scenario/configurations.ts";
-import { below, createSeededRandom } from "./seeded-random.ts";
+import { below, createSeededRandom, STREAMS } from "./seeded-random.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -20,7 +20,7 @@ export function planOperator(
   time: VirtualTime,
   nodes: readonly SimulatedNode[],
 ): string[] {
-  const random = createSeededRandom(scenario.seed, 9);
+  const random = createSeededRandom(scenario.seed, STREAMS.operator);
   const spanUs = ROUNDS * 1_000 * configuration.gossip!.intervalMs;
   const limits = [...configuration.options.limits, ADDED_LIMIT];
   const moments = new Set(scenario.faults.flatMap(({ atUs, untilUs }) => [atUs, untilUs]));
@@ -31,13 +31,16 @@ export function planOperator(
       if (atUs < scenario.durationUs) time.at(startUs + atUs, () => node.operate(call));
     };
     const anyNode = () => nodes[below(random, nodes.length)]!;
-    for (let call = 0; call < CALLS; call += 1)
+    for (let call = 0; call < CALLS; call += 1) {
       plan(anyNode(), (limiter) => limiter.check(request));
-    for (let resets = below(random, 3); resets > 0; resets -= 1)
+    }
+    for (let resets = below(random, 3); resets > 0; resets -= 1) {
       plan(anyNode(), (limiter) => limiter.reset(request));
-    if (below(random, 2) === 0)
+    }
+    if (below(random, 2) === 0) {
       for (const node of nodes)
         plan(node, (limiter) => limiter.setOverride(POLICY, request.key, { limits }));
+    }
     return request.key;
   });
 }

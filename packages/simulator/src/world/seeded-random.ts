@@ -3,6 +3,22 @@
 import type { Random } from "tidegate/internal";
 import { countUpTo } from "tidegate/internal/platform";
 
+/** The stream of each purpose. Another number would change the report of every seed. */
+export const STREAMS = {
+  store: 1,
+  idealLimiter: 2,
+  networkToStore: 3,
+  clockSkew: 4,
+  networkToPeers: 5,
+  envoyChoice: 6,
+  backend: 7,
+  churn: 8,
+  operator: 9,
+  trafficKeys: (index: number) => 100 + 2 * index,
+  trafficTimes: (index: number) => 101 + 2 * index,
+  node: (index: number) => 1_000 + index,
+};
+
 /** Creates one stream of a seed. */
 export function createSeededRandom(seed: number, stream = 0): Random {
   // Multiplying spreads the starting states of neighbouring seeds and streams far apart.
@@ -35,10 +51,12 @@ export function exponential(random: Random, mean: number): number {
 /** Creates a function that returns random indexes of `weights`, each with a probability proportional to its weight. */
 export function createWeighted(weights: readonly number[], random: Random): () => number {
   if (weights.every((weight) => weight === weights[0])) return () => below(random, weights.length);
-  let sum = 0;
-  const sums = weights.map((weight) => {
-    sum += weight;
-    return sum;
-  });
-  return () => countUpTo(sums, random.next() * sum);
+
+  let total = 0;
+  const runningTotals: number[] = [];
+  for (const weight of weights) {
+    total += weight;
+    runningTotals.push(total);
+  }
+  return () => countUpTo(runningTotals, random.next() * total);
 }

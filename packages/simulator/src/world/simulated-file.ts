@@ -9,16 +9,17 @@ export const SAVE_EVERY_MS = 500;
 const SAVES_IN_FILE = 200;
 
 export class SimulatedFile {
-  lines: string[] = [];
+  #lines: string[] = [];
+  /** The counts of the limiter that was started last. */
   #source: SavedLines | undefined;
   #saves = 0;
 
   /** Returns a gossip that loads this file at its start, and saves to it from then on. */
   attach(gossip: Gossip): Gossip {
-    const save = (source: SavedLines) => {
+    const load = (source: SavedLines) => {
       this.#source = source;
       this.#saves = 0;
-      return [...this.lines];
+      return [...this.#lines];
     };
     const open: GossipProtocol["open"] = (context) => {
       const saveLater = () =>
@@ -27,15 +28,20 @@ export class SimulatedFile {
           saveLater();
         });
       saveLater();
-      return unwrapGossip(gossip).open({ ...context, save });
+      return unwrapGossip(gossip).open({ ...context, save: load });
     };
     return wrapGossip({ open });
   }
 
   save(): void {
     const source = this.#source!;
-    if (this.#saves++ % SAVES_IN_FILE === 0 || source.needsSnapshot)
-      this.lines = [...source.snapshot()];
-    this.lines.push(...source.changes());
+    const beginsNewFile = this.#saves % SAVES_IN_FILE === 0 || source.needsSnapshot;
+    this.#saves += 1;
+    if (beginsNewFile) this.#lines = [...source.snapshot()];
+    this.#lines.push(...source.changes());
+  }
+
+  erase(): void {
+    this.#lines = [];
   }
 }

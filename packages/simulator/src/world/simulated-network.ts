@@ -5,11 +5,14 @@
 import type { Random } from "tidegate/internal";
 import type { NetworkOptions } from "../scenario/network.ts";
 import { type CheckedNetwork, completeNetwork, DEFAULT_NETWORK } from "../scenario/network.ts";
-import { createSeededRandom, exponential } from "./seeded-random.ts";
+import { createSeededRandom, exponential, STREAMS } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-/** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
-export type Cut = "both" | "questions" | "answers";
+/** A request travels from a node to the store, and a response back. */
+export type Direction = "request" | "response";
+
+/** The messages between a node and the store that are lost. */
+export type Cut = Direction | "both";
 
 /**
  * A partition: messages between nodes on different sides are lost.
@@ -50,6 +53,13 @@ export interface SimulatedNetworkOptions extends NetworkOptions {
   readonly regions?: readonly string[];
 }
 
+export const NO_MESSAGES: Readonly<MessageCounts> = {
+  sent: 0,
+  sentBytes: 0,
+  arrived: 0,
+  arrivedBytes: 0,
+};
+
 /** Handles a message that arrives at a node. */
 export type MessageReceiver = (message: Uint8Array) => void;
 
@@ -63,39 +73,43 @@ export class SimulatedNetwork {
   /** Nodes that are currently cut off from the store. */
   readonly cuts = new Map<number, Cut>();
   readonly partitions = new Set<NetworkPartition>();
-  readonly messages: MessageCounts = { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 };
+  readonly messages: MessageCounts = { ...NO_MESSAGES };
+
   readonly #time: VirtualTime;
   readonly #regions: readonly string[];
-  readonly #toStore: Random;
-  readonly #toPeers: Random;
-  readonly #receivers = new Map<
-    string,
-    { readonly node: number; readonly receive: MessageReceiver }
-  >();
+  readonly #storeRandom: Random;
+  readonly #peerRandom: Random;
+  /** By address. */
+  readonly #receivers = new Map<string, { node: number; receive: MessageReceiver }>();
 
   constructor({ time, seed = 1, regions = [], ...options }: SimulatedNetworkOptions) {
     this.options = completeNetwork(DEFAULT_NETWORK, options);
     this.#time = time;
     this.#regions = regions;
-    this.#toStore = createSeededRandom(seed, 3);
-    this.#toPeers = createSeededRandom(seed, 5);
+    this.#storeRandom = createSeededRandom(seed, STREAMS.networkToStore);
+    this.#peerRandom = createSeededRandom(seed, STREAMS.networkToPeers);
   }
 
   /**
    * Returns the travel time of a message between a node and its store in microseconds, or undefined if it is lost.
-   * @param isNear true if the store is in the node's region, false if it is in that of the first node.
+   * A regional store is in the node's region. Any other is in the region of the first node.
    */
-  travelUs(node: number, direction: "questions" | "answers", isNear = false): number | undefined {
-    const link = this.#linkOf(node, isNear ? node : 0);
-    const random = this.#toStore;
+  travelUs(node: number, direction: Direction, { isRegional = false } = {}): number | undefined {
+    const link = this.#linkOf(node, isRegional ? node : 0);
+    const random = this.#storeRandom;
     // Draw both numbers even if the message is lost, so that a cut does not change the latency of later messages.
     const isLost = random.next() < link.loss;
     const travelUs = Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs)));
+
     const cut = this.cuts.get(node);
-    const isCut = cut === "both" || cut === direction;
-    const isApart =
-      direction === "questions" ? this.#divides(node, "store") : this.#divides("store", node);
-    return isLost || isCut || (isApart && !isNear) ? undefined : travelUs;
+    if (isLost || cut === "both" || cut === direction) return undefined;
+    if (isRegional) return travelUs;
+
+    const isPartitioned =
+      direction === "request"
+        ? this.#isPartitioned(node, "store")
+        : this.#isPartitioned("store", node);
+    return isPartitioned ? undefined : travelUs;
   }
 
   /** Registers the receiver for an address. Replaces the previous one. */
@@ -113,14 +127,21 @@ export class SimulatedNetwork {
     const { messages } = this;
     messages.sent += 1;
     messages.sentBytes += message.length;
+
     const to = this.#receivers.get(address)?.node;
-    const delays = this.#delaysUs(from, to ?? from);
+    // Draw also if nobody receives the message, so that a crash does not change the delays of later ones.
+    const delays = this.#drawDelaysUs(from, to ?? from);
     if (to === undefined) return;
+
     // The sender may reuse the buffer.
     const copy = message.slice();
     for (const delayUs of delays) {
       this.#time.at(this.#time.nowUs + delayUs, () => this.#arrive(address, copy));
     }
+  }
+
+  resetMessageCounts(): void {
+    Object.assign(this.messages, NO_MESSAGES);
   }
 
   #arrive(address: string, message: Uint8Array): void {
@@ -132,20 +153,24 @@ export class SimulatedNetwork {
   }
 
   /** Returns the delay of each copy that arrives, in microseconds: none, one or two. */
-  #delaysUs(from: number, to: number): number[] {
+  #drawDelaysUs(from: number, to: number): number[] {
     const { duplication, reordering, reorderingMs } = this.options;
     const link = this.#linkOf(from, to);
-    const random = this.#toPeers;
-    const isLost = random.next() < link.loss;
-    const isTwice = random.next() < duplication;
-    // Always draw both delays, so that the fate of this message does not change later ones.
-    const delays = [0, 1].map(() => {
-      const late = random.next() < reordering ? reorderingMs : 0;
-      const lateMs = late * random.next();
+    const random = this.#peerRandom;
+    const drawDelayUs = () => {
+      const maxLateMs = random.next() < reordering ? reorderingMs : 0;
+      const lateMs = maxLateMs * random.next();
       return Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs) + lateMs));
-    });
-    if (isLost || this.#divides(from, to)) return [];
-    return isTwice ? delays : delays.slice(1);
+    };
+
+    // Always draw all numbers, so that the fate of this message does not change later ones.
+    const isLost = random.next() < link.loss;
+    const isDuplicated = random.next() < duplication;
+    const duplicateUs = drawDelayUs();
+    const originalUs = drawDelayUs();
+
+    if (isLost || this.#isPartitioned(from, to)) return [];
+    return isDuplicated ? [duplicateUs, originalUs] : [originalUs];
   }
 
   #linkOf(from: number, to: number) {
@@ -154,12 +179,14 @@ export class SimulatedNetwork {
   }
 
   /** Whether a partition drops the messages from the sender to the receiver. */
-  #divides(sender: number | "store", receiver: number | "store"): boolean {
+  #isPartitioned(sender: number | "store", receiver: number | "store"): boolean {
     for (const { sideOf, storeSide, lost } of this.partitions) {
       const from = sender === "store" ? storeSide : sideOf[sender];
       const to = receiver === "store" ? storeSide : sideOf[receiver];
       if (from === undefined || to === undefined || from === to) continue;
-      if (lost === "both" || (lost === "forward") === from < to) return true;
+
+      const direction = from < to ? "forward" : "back";
+      if (lost === "both" || lost === direction) return true;
     }
     return false;
   }

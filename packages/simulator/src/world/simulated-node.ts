@@ -1,294 +1,251 @@
-// One node of a simulation: a real limiter with its own clock. A crash or a restart replaces the limiter.
+// One node of a simulation: a machine with its own clock, on which a process runs a real limiter. Faults can pause or
+// kill the process, replace the limiter, and set the clock.
 
-import { createLimiter, type Decision, type Limiter, type Reservation } from "tidegate";
-import { gossip } from "tidegate/gossip";
-import type { GossipStatus, Part, Random } from "tidegate/internal";
-import { costOf, type InternalTelemetry, shareStore, unitsOf, wrapStore } from "tidegate/internal";
-import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
+import type { Decision, Limiter, Reservation } from "tidegate";
+import { costOf, type GossipStatus, type Part, unitsOf } from "tidegate/internal";
+import { POLICY } from "../scenario/configurations.ts";
+import { type InstanceOptions, LimiterInstance } from "./limiter-instance.ts";
 import type { SimulatedBackend } from "./simulated-backend.ts";
-import type { SimulatedFile } from "./simulated-file.ts";
-import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
-import { SimulatedTransport } from "./simulated-transport.ts";
+import { SimulatedProcess } from "./simulated-process.ts";
 import { type SimulatedRequest, toCheckRequest } from "./traffic.ts";
-import { createLoop } from "./virtual-time.ts";
+import type { VirtualTime } from "./virtual-time.ts";
 
-/** A request with its decision. */
+/**
+ * - "ready": the node takes requests.
+ * - "joining": after a restart with gossip, it waits for the counts of its peers.
+ * - "down": it has crashed, or is shutting down.
+ */
+type NodeState = "ready" | "joining" | "down";
+
+export interface NodeOptions extends InstanceOptions {
+  readonly backend: SimulatedBackend | undefined;
+  /** Offset of the node's clock at the start. */
+  readonly skewUs: number;
+  readonly onAnswered: (decided: DecidedRequest) => void;
+  /** Called for each request that is in flight when the node crashes. */
+  readonly onLost: (request: SimulatedRequest) => void;
+}
+
 export interface DecidedRequest {
   readonly request: SimulatedRequest;
   readonly decision: Decision;
   readonly node: SimulatedNode;
-  /** The generation of the limiter that decided. After a restart, the old one still answers its requests. */
+  /** The generation of the limiter that decided. After a redeployment, the old limiter still answers its requests. */
   readonly generation: number;
-  /** The units that the request takes from each count, and keeps after its settlement. */
+  /** For each counter that the request is charged to: the units that it keeps even after its settlement. */
   readonly parts: readonly Part[];
-  /** The end of its work. Only for an allowed request in a scenario with a backend. */
+  /** When the backend finishes the request. Only for an allowed request in a scenario with a backend. */
   readonly endUs: number | undefined;
-  /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
+  /** Time of the decision. If the store decided, this is the time at the store, before the response travelled back. */
   readonly decidedUs: number;
 }
 
-/** Receives the results of requests. */
-export interface Witness {
-  answered(answer: DecidedRequest): void;
-  lost(request: SimulatedRequest): void;
-}
-
-export interface NodeOptions {
-  /** Number of this node, from 0. */
-  readonly index: number;
-  readonly nodes: number;
-  /** Number of nodes that share this node's store. */
-  readonly sharing: number;
-  readonly region: string;
-  readonly configuration: CheckedConfiguration;
-  readonly store: SimulatedStore;
-  readonly backend: SimulatedBackend | undefined;
-  readonly file: SimulatedFile | undefined;
-  readonly random: Random;
-  /** Offset of the node's clock at the start. */
-  readonly skewUs: number;
-  readonly witness: Witness;
-}
-
-/** A node that can crash, restart, pause and have its clock changed. */
 export class SimulatedNode {
-  isDown = false;
-  /** False after a restart with gossip, until the node has the counts of its peers. */
-  isReady = true;
-  /** Number of crashes and restarts so far. */
-  generation = 0;
-  /** Number of times that the clock was set. */
-  steps = 0;
-  /** The virtual time at which the clock was last set. */
+  readonly index: number;
+  /** The virtual time at which the clock was last set, or 0. */
   steppedUs = 0;
+  /** How often the clock was set. */
+  clockSteps = 0;
   longestStopUs = 0;
-  /** True if a check has started whose promise may have to settle before time goes on. */
-  isUnsettled = false;
+
   readonly #options: NodeOptions;
+  readonly #time: VirtualTime;
   readonly #pending = new Set<SimulatedRequest>();
-  #limiter: Limiter;
-  #connection: ConnectedStore | undefined;
-  #transport: SimulatedTransport | undefined;
-  #status: (() => GossipStatus) | undefined;
-  /** Number of the last generation that ended in a crash. Later ones may still be closing. */
-  #crashedLife = -1;
-  /** One connection for each running limiter, including those that are closing. */
-  readonly #connections = new Set<ConnectedStore>();
-  /** Callbacks that wait for the end of a pause; undefined if the node is not paused. */
-  #paused: (() => void)[] | undefined;
   #skewUs: number;
-  #answer: Decision | undefined;
+  #state: NodeState = "ready";
+  /** Number of crashes and redeployments so far. */
+  #generation = 0;
+  #process: SimulatedProcess;
+  #instance: LimiterInstance;
+  /** The current instance, and those that are still closing after a redeployment. */
+  readonly #running = new Set<LimiterInstance>();
 
   constructor(options: NodeOptions) {
+    this.index = options.index;
     this.#options = options;
+    this.#time = options.store.time;
     this.#skewUs = options.skewUs;
-    this.#limiter = this.#start();
+    this.#process = new SimulatedProcess(this.#time);
+    this.#instance = this.#startInstance();
   }
 
-  /** Number of the node, from 0. */
-  get index(): number {
-    return this.#options.index;
+  get state(): NodeState {
+    return this.#state;
   }
 
-  /** Time on the node's own clock. */
+  /** Time on the node's wall clock. */
   get clockUs(): number {
-    return this.#options.store.time.nowUs + this.#skewUs;
+    return this.#time.nowUs + this.#skewUs;
   }
 
-  /** Status of the node's gossip; undefined without gossip. */
-  gossip(): GossipStatus | undefined {
-    return this.#status?.();
-  }
-
-  /** Units that a key has left, if the node decides in memory. */
-  remaining(key: string): number {
-    return this.#limiter.checkNow({ policy: POLICY, key, cost: 0 })!.remaining;
-  }
-
-  /** Number of limiters that are still closing. */
-  get closing(): number {
-    return this.#connections.size - (this.#connection === undefined || this.isDown ? 0 : 1);
-  }
-
+  /** Number of requests without an answer. */
   get pending(): number {
     return this.#pending.size;
   }
 
-  /** Checks a request. A paused node does so when the pause ends. */
-  ask(request: SimulatedRequest): void {
-    this.#pending.add(request);
-    this.#run(this.generation, () => this.#check(this.generation, request));
+  /** Number of replaced limiters that are still connected to the store. */
+  get closing(): number {
+    const replaced = [...this.#running].filter((instance) => instance !== this.#instance);
+    return replaced.filter(({ connection }) => connection !== undefined).length;
   }
 
-  /** Stops the node at once. Its memory and its pending requests are lost. */
+  /** Returns undefined without gossip. */
+  gossip(): GossipStatus | undefined {
+    return this.#instance.gossipStatus();
+  }
+
+  /** Returns the units that a key has left. Only for coordinations that decide in memory. */
+  remaining(key: string): number {
+    return this.#instance.limiter.checkNow({ policy: POLICY, key, cost: 0 })!.remaining;
+  }
+
+  /** Decides a request. A paused node does so when the pause ends. */
+  receive(request: SimulatedRequest): void {
+    this.#pending.add(request);
+    this.#process.run(() => this.#decide(request));
+  }
+
+  /** Whether the limiter has got a request, and has not answered it yet. */
+  isDeciding(request: SimulatedRequest): boolean {
+    return this.#pending.has(request) && this.#process.state === "running";
+  }
+
+  /** Makes a call that is not part of the traffic, if the node is ready. */
+  operate(call: (limiter: Limiter) => unknown): void {
+    if (this.#state === "ready") call(this.#instance.limiter);
+  }
+
+  /** Kills the process. Its memory and its pending requests are lost. */
   crash(): void {
-    this.#crashedLife = this.generation;
-    this.generation += 1;
-    this.#connections.clear();
-    this.isDown = true;
-    this.#transport?.close();
-    this.#paused = undefined;
-    for (const request of this.#pending) this.#options.witness.lost(request);
+    this.#state = "down";
+    this.#generation += 1;
+    this.#process.kill();
+    this.#process = new SimulatedProcess(this.#time);
+    this.#running.clear();
+    this.#instance.transport?.close();
+
+    for (const request of this.#pending) this.#options.onLost(request);
     this.#pending.clear();
   }
 
-  /** Closes the limiter in order, and saves the counts. Then the process ends. */
+  /** Shuts down gracefully: closes the limiter, saves its counts, and then ends the process. */
   stop(): void {
-    const { file, store } = this.#options;
-    const sinceUs = store.time.nowUs;
-    this.isDown = true;
-    void this.#limiter.close().then(() => {
-      this.longestStopUs = Math.max(this.longestStopUs, store.time.nowUs - sinceUs);
-      file?.save();
+    const startUs = this.#time.nowUs;
+    this.#state = "down";
+    this.#instance.limiter.close().then(() => {
+      this.longestStopUs = Math.max(this.longestStopUs, this.#time.nowUs - startUs);
+      this.#options.file?.save();
       this.crash();
     });
   }
 
-  /** Starts a new limiter after a crash. With gossip, the node is not ready until it has the counts of its peers. */
-  restart(keepsFiles = false): void {
-    if (!keepsFiles) this.#options.file?.lines.splice(0);
-    this.isDown = false;
-    this.#limiter = this.#start();
-    if (this.#transport === undefined) return;
-    const generation = this.generation;
-    this.isReady = false;
-    void this.#limiter.ping().then(() => {
-      if (generation === this.generation) this.isReady = true;
+  /** Starts a new limiter after a crash or a stop. */
+  restart({ keepsFiles }: { readonly keepsFiles: boolean }): void {
+    if (!keepsFiles) this.#options.file?.erase();
+    this.#instance = this.#startInstance();
+    if (this.#instance.transport === undefined) {
+      this.#state = "ready";
+      return;
+    }
+
+    this.#state = "joining";
+    const generation = this.#generation;
+    this.#instance.limiter.ping().then(() => {
+      if (generation === this.#generation && this.#state === "joining") this.#state = "ready";
     });
   }
 
-  /** Replaces the limiter with a new one and closes the old one gracefully. */
+  /** Starts a new limiter while the old one closes gracefully, as in a rolling deployment. */
   redeploy(): void {
-    this.#run(this.generation, () => {
-      if (this.isDown) return;
-      const connection = this.#connection;
-      void this.#limiter.close().then(() => this.#connections.delete(connection!));
-      this.generation += 1;
-      this.restart();
+    this.#process.run(() => {
+      if (this.#state === "down") return;
+
+      const replaced = this.#instance;
+      replaced.limiter.close().then(() => this.#running.delete(replaced));
+      this.#generation += 1;
+      this.restart({ keepsFiles: false });
     });
   }
 
-  /** Applies the same policy again, as after a configuration change. */
+  /** Applies the same policy again, as after a change of the configuration file. */
   reload(): void {
     const { options } = this.#options.configuration;
-    this.#run(this.generation, () => this.#limiter.setPolicy(POLICY, options));
-  }
-
-  /** Makes a call that is no part of the traffic, if the node is ready. */
-  operate(call: (limiter: Limiter) => unknown): void {
-    if (!this.isDown && this.isReady) call(this.#limiter);
+    this.#process.run(() => this.#instance.limiter.setPolicy(POLICY, options));
   }
 
   pause(): void {
-    if (!this.isDown) this.#paused ??= [];
+    if (this.#state !== "down") this.#process.pause();
   }
 
   resume(): void {
-    const waiting = this.#paused ?? [];
-    this.#paused = undefined;
-    const { time } = this.#options.store;
-    for (const callback of waiting) time.at(time.nowUs, callback);
+    this.#process.resume();
   }
 
-  /** Changes the wall clock by `stepUs`, which may be negative. */
-  step(stepUs: number): void {
-    this.steps += 1;
-    this.steppedUs = this.#options.store.time.nowUs;
+  /** Moves the wall clock by `stepUs`, which may be negative. */
+  stepClock(stepUs: number): void {
+    this.clockSteps += 1;
+    this.steppedUs = this.#time.nowUs;
     this.#skewUs += stepUs;
   }
 
-  #check(generation: number, request: SimulatedRequest): void {
-    const { store, backend, witness } = this.#options;
-    const connection = this.#connection;
-    const asked = toCheckRequest(request);
-    const parts = this.#buildParts(request);
-    const answered = (decision: Decision, decidedUs: number, endUs?: number) => {
+  #startInstance(): LimiterInstance {
+    const instance = new LimiterInstance(this.#options, this.#process, () => this.clockUs);
+    this.#running.add(instance);
+    return instance;
+  }
+
+  #decide(request: SimulatedRequest): void {
+    const { backend, onAnswered } = this.#options;
+    // The node may be restarted before the decision arrives.
+    const process = this.#process;
+    const instance = this.#instance;
+    const generation = this.#generation;
+    const parts = this.#listParts(request);
+    const answer = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
-      witness.answered({ request, decision, node: this, generation, parts, endUs, decidedUs });
+      onAnswered({ request, decision, node: this, generation, parts, endUs, decidedUs });
     };
-    this.#answer = undefined;
-    const answer = backend
-      ? this.#limiter.reserve(asked, { ttl: backend.ttl })
-      : this.#limiter.check(asked);
-    // A decision in memory is reported before `check` returns, so it needs no turn of the real event loop.
-    if (this.#answer !== undefined && backend === undefined) {
-      answered(this.#answer, store.time.nowUs);
+
+    const result = backend
+      ? instance.limiter.reserve(toCheckRequest(request), { ttl: backend.ttl })
+      : instance.check(toCheckRequest(request));
+    if (!(result instanceof Promise)) {
+      answer(result, this.#time.nowUs);
       return;
     }
-    this.isUnsettled = true;
-    void answer.then((decision) => {
-      if (generation <= this.#crashedLife) return;
-      const withLimiter = (use: (limiter: Limiter) => void) =>
-        this.#run(generation, () => use(this.#limiter));
-      const endUs = decision.allowed
-        ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
-        : undefined;
-      const isInMemory = decision.source === "fallback" || decision.source === "credit";
-      const executedUs = isInMemory ? undefined : connection?.executedUs();
-      answered(decision, executedUs ?? store.time.nowUs, endUs);
+
+    result.then((decision) => {
+      if (process.state === "killed") return;
+
+      const endUs = this.#serve(request, decision, process);
+      const isFromMemory = decision.source === "fallback" || decision.source === "credit";
+      const storeUs = isFromMemory ? undefined : instance.connection?.executedUs();
+      answer(decision, storeUs ?? this.#time.nowUs, endUs);
     });
   }
 
-  #buildParts(request: SimulatedRequest): Part[] {
+  /** Passes an allowed request to the backend, if there is one. Returns the time at which the backend finishes it. */
+  #serve(
+    request: SimulatedRequest,
+    decision: Decision,
+    process: SimulatedProcess,
+  ): number | undefined {
+    const { backend } = this.#options;
+    if (backend === undefined || !decision.allowed) return undefined;
+
+    // With a backend, every decision comes from `reserve`. After a redeployment, the new limiter settles it.
+    return backend.serve(decision as Reservation, request.traffic, (settle) =>
+      process.run(() => settle(this.#instance.limiter)),
+    );
+  }
+
+  #listParts(request: SimulatedRequest): Part[] {
     const { key, plan, cost } = toCheckRequest(request);
     const { used = cost } = request.traffic;
-    const { policies = [] } = this.#options.configuration.limitsOf(key, plan, this.clockUs) ?? {};
+    const policies = this.#options.configuration.limitsOf(key, plan, this.clockUs)?.policies ?? [];
     return policies.map((policy) => {
       const estimate = costOf(policy, cost);
       return { policy, key, cost: Math.min(estimate, unitsOf(policy, used) ?? estimate) };
     });
-  }
-
-  #run(generation: number, callback: () => void): void {
-    if (generation <= this.#crashedLife) return;
-    if (this.#paused === undefined) callback();
-    else this.#paused.push(() => this.#run(generation, callback));
-  }
-
-  #start(): Limiter {
-    const { index, sharing, region, configuration, store, random, file } = this.#options;
-    const { options: policy, coordination } = configuration;
-    const { time } = store;
-    const generation = this.generation;
-    const run = (callback: () => void) => this.#run(generation, callback);
-    const loop = createLoop(time, run);
-    const isShared = coordination === "central" || coordination === "hybrid";
-    this.#connection = isShared ? connect(store, index, run) : undefined;
-    const transport = configuration.gossip && this.#createTransport(run);
-    this.#transport = transport;
-    if (this.#connection !== undefined) this.#connections.add(this.#connection);
-    this.#status = undefined;
-    const unsaved =
-      transport && gossip({ ...configuration.gossip!.options, transport, secret: false });
-    return createLimiter({
-      policies: { [POLICY]: policy },
-      region,
-      store: this.#connection && wrapStore(shareStore(this.#connection)),
-      expectedNodes: isShared ? sharing : undefined,
-      gossip: file?.attach(unsaved!) ?? unsaved,
-      clock: {
-        now: () => this.clockUs,
-        steady: () => time.nowUs,
-      },
-      internal: { timer: loop, scheduler: loop, random },
-      telemetry: {
-        // The ideal limiter gets the same requests, and warns once for all nodes.
-        onWarning() {},
-        onDecision: (decision) => {
-          this.#answer = decision;
-        },
-        gossipWatched: (status) => {
-          this.#status = status;
-        },
-      } as InternalTelemetry,
-    });
-  }
-
-  #createTransport(run: (callback: () => void) => void): SimulatedTransport {
-    const { index, nodes, store } = this.#options;
-    const addresses = Array.from({ length: nodes }, (_, node) => `node-${node + 1}`);
-    const { network } = store;
-    const address = addresses[index]!;
-    return new SimulatedTransport({ network, node: index, address, members: () => addresses, run });
   }
 }

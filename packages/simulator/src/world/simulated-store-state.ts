@@ -1,7 +1,7 @@
 // The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
 import { countRosters, InMemory, type RosterCounts } from "tidegate/internal";
-import { createSeededRandom } from "./seeded-random.ts";
+import { createSeededRandom, STREAMS } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** The state of a store or of one of its replicas. */
@@ -12,7 +12,7 @@ export class SimulatedStoreState {
 
   constructor(time: VirtualTime, seed: number) {
     this.#time = time;
-    const random = createSeededRandom(seed, 1);
+    const random = createSeededRandom(seed, STREAMS.store);
     this.memory = new InMemory({ clock: { now: () => time.nowUs }, random });
   }
 

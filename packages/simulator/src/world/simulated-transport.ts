@@ -28,7 +28,7 @@ export class SimulatedTransport implements Transport {
   readonly address: string;
   readonly #options: SimulatedTransportOptions;
   #receive: ((message: Uint8Array) => void) | undefined;
-  readonly #arrived = (message: Uint8Array) => {
+  readonly #onMessage = (message: Uint8Array) => {
     const { run = (callback: () => void) => callback() } = this.#options;
     run(() => this.#receive?.(message));
   };
@@ -40,7 +40,7 @@ export class SimulatedTransport implements Transport {
 
   open(receive: (message: Uint8Array) => void): void {
     this.#receive = receive;
-    this.#options.network.join(this.address, this.#options.node, this.#arrived);
+    this.#options.network.join(this.address, this.#options.node, this.#onMessage);
   }
 
   send(address: string, message: Uint8Array): void {
@@ -54,6 +54,6 @@ export class SimulatedTransport implements Transport {
   /** Stops receiving. Messages that arrive later are lost. */
   close(): void {
     this.#receive = undefined;
-    this.#options.network.leave(this.address, this.#arrived);
+    this.#options.network.leave(this.address, this.#onMessage);
   }
 }

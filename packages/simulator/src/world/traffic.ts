@@ -5,14 +5,14 @@ import type { CheckRequest, Cost } from "tidegate";
 import type { Random } from "tidegate/internal";
 import { POLICY } from "../scenario/configurations.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";
-import { createSeededRandom, createWeighted, exponential } from "./seeded-random.ts";
+import { createSeededRandom, createWeighted, exponential, STREAMS } from "./seeded-random.ts";
 
-/** A request of the simulated traffic. */
 export interface SimulatedRequest {
   /** Time since the start of the traffic. */
   readonly atUs: number;
-  /** Index of the stream in the scenario. */
+  /** Index of its stream in the scenario. */
   readonly stream: number;
+  /** The options of that stream. */
   readonly traffic: CheckedTraffic;
   readonly key: string;
   /** The units that the report counts. */
@@ -21,88 +21,102 @@ export interface SimulatedRequest {
   readonly node: number;
 }
 
-/** Returns a request as a limiter takes it. */
-export function toCheckRequest({
-  key,
-  units,
-  traffic,
-}: SimulatedRequest): CheckRequest & { cost: Cost } {
-  const { cost, replay, plan } = traffic;
-  if (replay === undefined) return { policy: POLICY, key, cost, plan };
-  const unit = typeof cost === "number" ? undefined : Object.keys(cost)[0];
-  return { policy: POLICY, key, cost: unit === undefined ? units : { [unit]: units }, plan };
+type Arrivals = Iterator<number, undefined>;
+type RequestFactory = (atUs: number) => SimulatedRequest;
+
+/** A series of arrival times. A generated stream has two: its rate and its bursts. */
+interface RequestSource {
+  readonly arrivals: Arrivals;
+  readonly createRequest: RequestFactory;
+  /** Infinity after the last arrival. */
+  nextUs: number;
 }
 
-/** Merges the requests of all streams. */
+/** Merges the requests of all streams. At equal times, the earlier stream comes first. */
 export function* createRequests(
   streams: readonly CheckedTraffic[],
   nodes: number,
   seed: number,
 ): Generator<SimulatedRequest> {
-  const sources = streams.flatMap((traffic, stream) => {
+  const sources = streams.flatMap((traffic, stream): RequestSource[] => {
     // Each stream has its own random numbers, so that adding a stream does not change the others.
-    const draw = createDraw(traffic, stream, nodes, createSeededRandom(seed, 100 + 2 * stream));
-    const random = createSeededRandom(seed, 101 + 2 * stream);
-    if (traffic.replay !== undefined) {
-      return { times: traffic.replay.timesUs.values(), draw };
-    }
-    return [steady(traffic, random), bursts(traffic)].map((times) => ({ times, draw }));
+    const forKeys = createSeededRandom(seed, STREAMS.trafficKeys(stream));
+    const forTimes = createSeededRandom(seed, STREAMS.trafficTimes(stream));
+    const createRequest = createRequestFactory(traffic, { stream, nodes }, forKeys);
+    const series = traffic.replay
+      ? [traffic.replay.timesUs.values()]
+      : [steadyArrivals(traffic, forTimes), burstArrivals(traffic)];
+    return series.map((arrivals) => ({ arrivals, createRequest, nextUs: takeNextUs(arrivals) }));
   });
-  const heads = sources.map(({ times }) => times.next().value ?? Number.POSITIVE_INFINITY);
+
   for (;;) {
-    let first = 0;
-    for (let index = 1; index < heads.length; index += 1) {
-      if (heads[index]! < heads[first]!) first = index;
-    }
-    const atUs = heads[first]!;
-    if (atUs === Number.POSITIVE_INFINITY) return;
-    yield sources[first]!.draw(atUs);
-    heads[first] = sources[first]!.times.next().value ?? Number.POSITIVE_INFINITY;
+    const source = sources.reduce(earlierOf);
+    if (source.nextUs === Number.POSITIVE_INFINITY) return;
+    yield source.createRequest(source.nextUs);
+    source.nextUs = takeNextUs(source.arrivals);
   }
 }
 
-function createDraw(
+/** Returns a request in the form that a limiter takes. */
+export function toCheckRequest(request: SimulatedRequest): CheckRequest & { cost: Cost } {
+  const { key, units, traffic } = request;
+  const { cost, replay, plan } = traffic;
+  if (replay === undefined) return { policy: POLICY, key, cost, plan };
+
+  // Each recorded request has its own cost. The stream only names the unit.
+  const unit = typeof cost === "number" ? undefined : Object.keys(cost)[0];
+  return { policy: POLICY, key, cost: unit === undefined ? units : { [unit]: units }, plan };
+}
+
+function earlierOf(first: RequestSource, second: RequestSource): RequestSource {
+  return second.nextUs < first.nextUs ? second : first;
+}
+
+function takeNextUs(arrivals: Arrivals): number {
+  return arrivals.next().value ?? Number.POSITIVE_INFINITY;
+}
+
+/** Creates a function that gives the next request of a stream its key, its cost and its node. */
+function createRequestFactory(
   traffic: CheckedTraffic,
-  stream: number,
-  nodes: number,
+  { stream, nodes }: { readonly stream: number; readonly nodes: number },
   random: Random,
-): (atUs: number) => SimulatedRequest {
+): RequestFactory {
   const { keys, weights, spread, replay } = traffic;
-  const keyOf = createWeighted(keys.weights, random);
-  const randomNode = createWeighted(weights, random);
-  let turn = -1;
-  const nodeOf = (key: number) => {
-    if (spread === "by-key") return key % nodes;
-    if (spread === "random") return randomNode();
-    turn += 1;
-    return turn % nodes;
-  };
   const { names } = replay ?? keys;
-  let next = -1;
+  const drawKeyIndex = createWeighted(keys.weights, random);
+  const drawNode = createWeighted(weights, random);
+  let position = 0;
+
+  const chooseNode = (keyIndex: number) => {
+    if (spread === "random") return drawNode();
+    return (spread === "by-key" ? keyIndex : position) % nodes;
+  };
+
   return (atUs) => {
-    next += 1;
-    const key = replay ? replay.keys[next]! : keyOf();
-    const units = replay ? replay.costs[next]! : traffic.units;
-    return { atUs, stream, traffic, key: names[key]!, units, node: nodeOf(key) };
+    const keyIndex = replay ? replay.keys[position]! : drawKeyIndex();
+    const units = replay ? replay.costs[position]! : traffic.units;
+    const node = chooseNode(keyIndex);
+    position += 1;
+    return { atUs, stream, traffic, key: names[keyIndex]!, units, node };
   };
 }
 
 /** Yields the times of the requests that `rate` generates, in whole microseconds. */
-function* steady(
-  { rate, arrivals, fromUs, untilUs }: CheckedTraffic,
-  random: Random,
-): Generator<number, undefined> {
+function* steadyArrivals(traffic: CheckedTraffic, random: Random): Arrivals {
+  const { rate, arrivals, fromUs, untilUs } = traffic;
   if (rate === 0) return;
-  const meanUs = 1e6 / rate;
-  for (let atUs = fromUs; ; ) {
-    atUs += arrivals === "poisson" ? exponential(random, meanUs) : meanUs;
-    if (atUs >= untilUs) return;
+
+  const meanGapUs = 1e6 / rate;
+  const drawGapUs = () => (arrivals === "poisson" ? exponential(random, meanGapUs) : meanGapUs);
+  for (let atUs = fromUs + drawGapUs(); atUs < untilUs; atUs += drawGapUs()) {
     yield Math.round(atUs);
   }
 }
 
-function* bursts({ burst, fromUs, untilUs }: CheckedTraffic): Generator<number, undefined> {
+function* burstArrivals({ burst, fromUs, untilUs }: CheckedTraffic): Arrivals {
   if (burst === undefined) return;
+
   for (let atUs = fromUs; atUs < untilUs; atUs += burst.everyUs) {
     for (let request = 0; request < burst.requests; request += 1) yield atUs;
   }

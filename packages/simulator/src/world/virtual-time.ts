@@ -6,6 +6,7 @@ import { settled } from "../runtime/settled.ts";
 
 interface Event {
   atUs: number;
+  /** Breaks ties between events of the same time. */
   readonly order: number;
   readonly callback: () => void;
   cancelled: boolean;
@@ -19,7 +20,7 @@ export class VirtualTime {
   nowUs: number;
   /** Called before each event. */
   onEvent: (() => void) | undefined;
-  readonly #events: Event[] = [];
+  readonly #events = new EventHeap();
   #order = 0;
 
   constructor(startUs: number) {
@@ -35,7 +36,7 @@ export class VirtualTime {
       cancelled: false,
     };
     this.#order += 1;
-    this.#push(event);
+    this.#events.push(event);
     return () => {
       event.cancelled = true;
     };
@@ -43,7 +44,7 @@ export class VirtualTime {
 
   /** Time of the next event; Infinity if there is none. */
   get nextUs(): number {
-    return this.#events[0]?.atUs ?? Number.POSITIVE_INFINITY;
+    return this.#events.peek()?.atUs ?? Number.POSITIVE_INFINITY;
   }
 
   /** Runs all events up to and including `endUs`, then sets the clock to it. Promises settle after each event. */
@@ -51,7 +52,7 @@ export class VirtualTime {
     // Settle promises that were started outside of an event first.
     await settled();
     while (this.nextUs <= endUs) {
-      const event = this.#pop();
+      const event = this.#events.pop();
       if (event.cancelled) continue;
       this.nowUs = event.atUs;
       this.onEvent?.();
@@ -63,17 +64,25 @@ export class VirtualTime {
 
   /** Sets the clock forward, and delays the events before that time by as much. */
   suspendUntil(endUs: number): void {
-    for (const event of this.#events.splice(0)) {
+    for (const event of this.#events.drain()) {
       if (event.atUs < endUs) event.atUs += endUs - this.nowUs;
-      if (!event.cancelled) this.#push(event);
+      if (!event.cancelled) this.#events.push(event);
     }
     this.nowUs = endUs;
   }
+}
 
-  #push(event: Event): void {
+/** A binary min-heap of events, by time and then by order. The children of index i are at 2i + 1 and 2i + 2. */
+class EventHeap {
+  readonly #events: Event[] = [];
+
+  peek(): Event | undefined {
+    return this.#events[0];
+  }
+
+  push(event: Event): void {
     const events = this.#events;
     let index = events.length;
-    events.push(event);
     while (index > 0) {
       const parent = (index - 1) >> 1;
       if (!isBefore(event, events[parent]!)) break;
@@ -83,16 +92,17 @@ export class VirtualTime {
     events[index] = event;
   }
 
-  #pop(): Event {
+  /** Removes the earliest event. The heap must not be empty. */
+  pop(): Event {
     const events = this.#events;
     const first = events[0]!;
     const last = events.pop()!;
     const { length } = events;
     if (length === 0) return first;
+
+    // Move the last event down from the root, until no child is earlier.
     let index = 0;
-    for (;;) {
-      let child = 2 * index + 1;
-      if (child >= length) break;
+    for (let child = 1; child < length; child = 2 * index + 1) {
       if (child + 1 < length && isBefore(events[child + 1]!, events[child]!)) child += 1;
       if (!isBefore(events[child]!, last)) break;
       events[index] = events[child]!;
@@ -101,10 +111,15 @@ export class VirtualTime {
     events[index] = last;
     return first;
   }
+
+  /** Removes all events, and returns them in no particular order. */
+  drain(): Event[] {
+    return this.#events.splice(0);
+  }
 }
 
-function isBefore(one: Event, other: Event): boolean {
-  return one.atUs < other.atUs || (one.atUs === other.atUs && one.order < other.order);
+function isBefore(a: Event, b: Event): boolean {
+  return a.atUs < b.atUs || (a.atUs === b.atUs && a.order < b.order);
 }
 
 /**
@@ -120,15 +135,17 @@ export function createLoop(
     after: (delayMs, callback) => {
       let isCancelled = false;
       // A callback that is due during a pause can still be cancelled before the pause ends.
-      const ifWanted = () => {
+      const unlessCancelled = () => {
         if (!isCancelled) callback();
       };
-      const cancel = time.at(time.nowUs + Math.ceil(delayMs * 1_000), () => run(ifWanted));
+      const cancel = time.at(time.nowUs + Math.ceil(delayMs * 1_000), () => run(unlessCancelled));
       return () => {
         isCancelled = true;
         cancel();
       };
     },
-    afterTick: (callback) => void time.at(time.nowUs, () => run(callback)),
+    afterTick: (callback) => {
+      time.at(time.nowUs, () => run(callback));
+    },
   };
 }

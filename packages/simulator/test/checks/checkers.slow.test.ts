@@ -182,7 +182,14 @@ function judge(
   const subject = { scenario: checked, configuration, startUs: START_US };
   const checkers = new Checkers(subject, time, { units: () => NOTHING, isWithin: () => false });
   const nodes = [0, 1].map((index) => {
-    const plain = { index, generation: 0, steps: 0, clockUs: START_US, pending: 0, closing: 0 };
+    const plain = {
+      index,
+      generation: 0,
+      clockSteps: 0,
+      clockUs: START_US,
+      pending: 0,
+      closing: 0,
+    };
     const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
     const silent = { gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
     return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;

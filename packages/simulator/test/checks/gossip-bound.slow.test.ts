@@ -52,7 +52,7 @@ function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
         clockUs: 1_000 * (atMs + skewMs),
         gossip: () => ({ instance: node, region: "", peers }),
       };
-      const origin = bound.originOf(fake as unknown as SimulatedNode, 1_000 * atMs);
+      const origin = bound.recordOrigin(fake as unknown as SimulatedNode, 1_000 * atMs);
       return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
     },
   );

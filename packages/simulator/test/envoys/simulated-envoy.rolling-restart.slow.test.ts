@@ -54,7 +54,7 @@ async function run({ demand, every, gap }: Run, seed: number) {
   const counts = { all: 0, denied: 0 };
   for (let second = 0; second < end; second += -Math.log(1 - random.next()) / (demand * RATE)) {
     await time.runUntil(Math.floor(1e6 * second));
-    const isDenied = envoys[Math.floor(random.next() * envoys.length)]!.allows("acme") === false;
+    const isDenied = envoys[Math.floor(random.next() * envoys.length)]!.decide("acme") === "denied";
     if (second < FIRST_SECOND) continue;
     counts.all += 1;
     if (isDenied) counts.denied += 1;

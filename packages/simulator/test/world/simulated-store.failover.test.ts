@@ -16,8 +16,9 @@ import { test } from "vitest";
 import { createPolicy } from "../../../tidegate/src/policy/policy.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
 import type { DecidedRequest, SimulatedNode } from "../../src/world/simulated-node.ts";
-import { connect, SimulatedStore } from "../../src/world/simulated-store.ts";
+import { SimulatedStore } from "../../src/world/simulated-store.ts";
 import type { SimulatedStoreState } from "../../src/world/simulated-store-state.ts";
+import { connect } from "../../src/world/store-connection.ts";
 
 const START_US = 1_767_225_600_000_000;
 
@@ -32,7 +33,7 @@ function storeOf(keptMs: readonly number[]): Fixture {
   const time = new VirtualTime(START_US);
   const network = new SimulatedNetwork({ time, latencyMs: 1, jitterMs: 0 });
   const failovers = keptMs.map((ms) => ({ keptUs: START_US + 1_000 * ms }));
-  const store = new SimulatedStore({ time, network, seed: 1, isNear: false, failovers });
+  const store = new SimulatedStore({ time, network, seed: 1, isRegional: false, failovers });
   return { time, network, store };
 }
 
@@ -44,21 +45,21 @@ const bucket = createPolicy("bucket", {
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
   time.nowUs = START_US + 1_000 * atMs;
   const work = ({ memory }: SimulatedStoreState) => memory.check({ policy: bucket, key, cost: 1 });
-  store.do(work, () => [{ policy: bucket, key, cost: 1 }]);
+  store.execute(work, () => [{ policy: bucket, key, cost: 1 }]);
 }
 
 /** Returns the state of a key. */
 function peek({ time, store }: Fixture, atMs: number, key = "a") {
   time.nowUs = START_US + 1_000 * atMs;
-  return store.do(({ memory }: SimulatedStoreState) =>
+  return store.execute(({ memory }: SimulatedStoreState) =>
     memory.peek({ policy: bucket, key, cost: 0 }),
   );
 }
 
 function failOver(fixture: Fixture, atMs: number): void {
   fixture.time.nowUs = START_US + 1_000 * atMs;
-  fixture.store.leave("store-hangs");
-  fixture.store.comeBack("replica");
+  fixture.store.beginOutage("store-hangs");
+  fixture.store.endOutage("replica");
 }
 
 test("the promoted replica has all writes up to an instant, and none after it", () => {
@@ -94,8 +95,8 @@ test("several failovers lose the right writes, even after the store lost all its
   for (const atMs of [100, 900, 1_000]) take(first, atMs);
   assert.deepEqual(peek(failing, 2_100), peek(first, 2_100));
   take(failing, 2_150);
-  failing.store.leave("store-refuses");
-  failing.store.comeBack("empty");
+  failing.store.beginOutage("store-refuses");
+  failing.store.endOutage("empty");
   take(failing, 2_200);
   failOver(failing, 2_300);
   const empty = storeOf([]);
@@ -111,7 +112,7 @@ test("registrations of nodes are lost in a failover too", () => {
   const { store, time } = failing;
   const announce = (atMs: number, name: string) => {
     time.nowUs = START_US + 1_000 * atMs;
-    return store.do((state) => state.announce(name, 5_000, "api"))[0]![1];
+    return store.execute((state) => state.announce(name, 5_000, "api"))[0]![1];
   };
   announce(0, "first");
   assert.equal(announce(800, "second"), 2);
@@ -133,8 +134,8 @@ test("the promoted server needs the scripts again, which costs a call and a roun
     return [store.calls - before, (answeredUs - startUs) / 1_000];
   };
   assert.deepEqual(await ask(), [1, 2]);
-  store.leave("store-hangs");
-  store.comeBack("replica");
+  store.beginOutage("store-hangs");
+  store.endOutage("replica");
   assert.deepEqual(await ask(), [2, 4]);
   assert.deepEqual(await ask(), [1, 2]);
 });

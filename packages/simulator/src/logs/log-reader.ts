@@ -1,0 +1,188 @@
+// Turns the lines of a log into requests. It works in two phases: first it collects a sample of lines, from which the
+// fields with the key and the time are chosen. Then it reads the sample and all further lines by those fields.
+
+import { type ChosenFields, chooseFields, type LogFields, RejectedLog } from "./choose-fields.ts";
+import type { SkippedLine, SplitLine } from "./line-fields.ts";
+import { LinePrefixes } from "./line-prefixes.ts";
+import { splitLines } from "./log-bytes.ts";
+import { createLineSplitter } from "./log-lines.ts";
+import { LoggedRequests, type SortedRequests } from "./logged-requests.ts";
+import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
+import { readRequest } from "./read-request.ts";
+
+/** With a larger share of unreadable requests, the replayed traffic would differ too much from the real one. */
+const MAX_UNREADABLE = 0.01;
+/** The sample begins with the first line that has fields. */
+const SAMPLE_LINES = 5_000;
+const MAX_LISTED_WRITERS = 5;
+
+/**
+ * The requests of a log, in the order of time.
+ * @internal
+ */
+export interface Log extends SortedRequests {
+  /** `startMs` in ISO 8601, with the log's offset from UTC. Undefined if the log has no dates. */
+  readonly start: string | undefined;
+  readonly format: string;
+  readonly lines: number;
+  /** Number of skipped lines, and the problem of the first one. An unreadable request goes before other lines. */
+  readonly skipped: number;
+  readonly firstSkipped: string | undefined;
+  /** Assumptions that may be wrong. Each is the end of a sentence that begins with the name of the log. */
+  readonly doubts: readonly string[];
+}
+
+interface LogLine {
+  readonly content: SplitLine | SkippedLine;
+  /** How often it occurred. syslog writes equal lines only once. */
+  readonly times: number;
+  /** The service or container that wrote it. */
+  readonly source: string | undefined;
+  readonly file: string | undefined;
+  readonly number: number;
+}
+
+type ReaderPhase =
+  | { readonly name: "sampling"; readonly sample: LogLine[] }
+  | { readonly name: "reading"; readonly fields: ChosenFields };
+
+export class LogReader {
+  readonly #given: LogFields;
+  readonly #requests = new LoggedRequests();
+  readonly #prefixes = new LinePrefixes();
+  readonly #formats = new Set<string>();
+  readonly #sources = new Set<string>();
+  readonly #doubts = new Set<string>();
+  #phase: ReaderPhase = { name: "sampling", sample: [] };
+  #lines = 0;
+  #skipped = 0;
+  /** The skipped lines that are requests. */
+  #unreadable = 0;
+  #firstSkipped: string | undefined;
+  /** That of the first request. */
+  #utcOffset: string | undefined;
+
+  constructor(given: LogFields) {
+    this.#given = given;
+  }
+
+  /**
+   * Returns a sink for the bytes of one file, which has its own header and line numbers.
+   * @param file its name in messages, if the log has several files.
+   */
+  openFile(file?: string) {
+    const split = createLineSplitter(this.#given.time);
+    return splitLines((text, number) => {
+      const unwrapped = this.#prefixes.remove(text);
+      if (unwrapped === undefined) return;
+
+      const { line, times, source } = unwrapped;
+      const content = split(line);
+      if (content !== undefined) this.#accept({ content, times, source, file, number });
+    });
+  }
+
+  /** @throws RejectedLog if the log has no requests, or too many unreadable ones. */
+  finish(): Log {
+    if (this.#phase.name === "sampling") this.#endSampling(this.#phase.sample);
+    this.#validate();
+
+    const sorted = this.#requests.finish();
+    const hasDates = sorted.startMs >= MIN_DATE_MS;
+    const wrappers = Array.from(this.#prefixes.kinds, (kind) => `, through ${kind}`).join("");
+    return {
+      ...sorted,
+      start: hasDates ? formatInstant(sorted.startMs, this.#utcOffset ?? "Z") : undefined,
+      format: [...this.#formats].join(" and ") + wrappers,
+      lines: this.#lines,
+      skipped: this.#skipped,
+      firstSkipped: this.#firstSkipped,
+      doubts: this.#listDoubts(sorted),
+    };
+  }
+
+  #accept(line: LogLine): void {
+    const phase = this.#phase;
+    const { content } = line;
+    if (phase.name === "reading") {
+      this.#read(line, phase.fields);
+    } else if ("problem" in content && phase.sample.length === 0) {
+      this.#skip(line, content);
+    } else {
+      phase.sample.push(line);
+      if (phase.sample.length === SAMPLE_LINES || hasFixedFields(content)) {
+        this.#endSampling(phase.sample);
+      }
+    }
+  }
+
+  #endSampling(sample: readonly LogLine[]): void {
+    const splitLines = sample
+      .map(({ content }) => content)
+      .filter((content) => "fields" in content);
+    const fields = chooseFields(splitLines, this.#given, this.#doubts);
+    this.#phase = { name: "reading", fields };
+    for (const line of sample) this.#read(line, fields);
+  }
+
+  #read(line: LogLine, fields: ChosenFields): void {
+    const { content, times, source } = line;
+    if ("problem" in content) {
+      this.#skip(line, content);
+      return;
+    }
+    const request = readRequest(content.fields, fields, this.#doubts);
+    if ("problem" in request) {
+      this.#skip(line, request);
+      return;
+    }
+
+    this.#lines += 1;
+    for (let copy = 0; copy < times; copy += 1) this.#requests.add(request);
+    this.#formats.add(content.format);
+    if (source !== undefined) this.#sources.add(source);
+    this.#utcOffset ??= readOffset(content.fields(fields.time));
+  }
+
+  #skip({ file, number }: LogLine, { problem, isRequest }: SkippedLine): void {
+    const isFirst = isRequest ? this.#unreadable === 0 : this.#skipped === 0;
+    if (isFirst) this.#firstSkipped = `line ${number}${file ? ` of ${file}` : ""} ${problem}`;
+
+    this.#lines += 1;
+    this.#skipped += 1;
+    if (isRequest) this.#unreadable += 1;
+  }
+
+  #validate(): void {
+    const firstSkipped = this.#firstSkipped;
+    const total = this.#requests.length + this.#unreadable;
+    if (total === 0) {
+      throw new RejectedLog(`has no requests${firstSkipped ? `; ${firstSkipped}` : ""}`);
+    }
+    if (this.#unreadable > MAX_UNREADABLE * total) {
+      throw new RejectedLog(
+        `has ${this.#unreadable} of ${this.#lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
+      );
+    }
+  }
+
+  #listDoubts({ durationMs }: SortedRequests): string[] {
+    const doubts = [...this.#doubts];
+    const writers = this.#sources.size > 1 ? this.#sources : this.#formats;
+    if (writers.size > 1) {
+      const names = [...writers].slice(0, MAX_LISTED_WRITERS).join(" and ");
+      doubts.push(`has requests of ${names}; if one passes them to another, they count twice`);
+    }
+    if (this.#requests.hasWholeMinutes && durationMs >= 60_000) {
+      doubts.push("has only whole minutes, so a caller's requests in one minute count as a burst");
+    }
+    return doubts;
+  }
+}
+
+/** A line in the text format of a server has no names to choose from, so it ends the sample at once. */
+function hasFixedFields(content: LogLine["content"]): boolean {
+  return (
+    "fields" in content && content.names.length === 0 && content.fields("address") !== undefined
+  );
+}

@@ -1,0 +1,199 @@
+// A node's connection to the simulated store. Like the Redis store, it sends the operations of one instant as a batch.
+// If a response is lost on the way, the node gets a timeout although the store has executed the batch.
+
+import { type Decision, TidegateError } from "tidegate";
+import type { Command, Outcome, Part, RemoteStore } from "tidegate/internal";
+import type { Direction } from "./simulated-network.ts";
+import type { SimulatedStore } from "./simulated-store.ts";
+
+/** The largest batch and the timeout of a call are those of the Redis store. */
+const MAX_BATCH = 128;
+const TIMEOUT_US = 1_000_000;
+
+export interface ConnectedStore extends RemoteStore {
+  /** Returns the time at which the store executed the batch whose response arrived last. */
+  executedUs(): number;
+}
+
+/**
+ * Connects a node to the store over the simulated network.
+ * @param run runs the node's callbacks: later if the node is paused, never if it has crashed.
+ */
+export function connect(
+  store: SimulatedStore,
+  node: number,
+  run: (callback: () => void) => void,
+): ConnectedStore {
+  const connection = new BatchingConnection(store, node, run);
+  const callScript = <T>(execute: () => T) => {
+    store.keyUpdates += 1;
+    return connection.call("script", execute);
+  };
+
+  return {
+    isServerless: false,
+    isCluster: false,
+    restsWhenIdle: false,
+    busyAnswers: 0,
+    connecting: () => undefined,
+    nodeOf: () => "",
+    executedUs: () => connection.executedUs,
+    check: (part) => callScript(() => executeCheck(store, part)),
+    peek: (part) => callScript(() => fromStore(store.execute(({ memory }) => memory.peek(part)))),
+    run: (command) => callScript(() => executeCommand(store, command)),
+    ping: () => connection.call("plain", () => {}),
+    announce: (limiter, ttlMs, roster) =>
+      connection.call("plain", () => store.announce(limiter, ttlMs, roster)),
+    attach() {},
+    detach() {},
+  };
+}
+
+function executeCheck(store: SimulatedStore, part: Part): Decision {
+  const decision = store.execute(
+    ({ memory }) => memory.check(part),
+    ({ allowed }) => (allowed ? [part] : []),
+  );
+  return fromStore(decision);
+}
+
+function executeCommand(store: SimulatedStore, command: Command): Outcome {
+  const outcome = store.execute(
+    ({ memory }) => memory.run(command),
+    ({ done }) => (command.kind === "take" && done ? command.parts : []),
+  );
+  const decisions = outcome.decisions.map((decision) => fromStore(decision!));
+  return { ...outcome, decision: fromStore(outcome.decision), decisions };
+}
+
+function fromStore(decision: Decision): Decision {
+  return { ...decision, source: "store" };
+}
+
+interface BatchedOperation {
+  /** Runs in the store. Returns a callback that delivers the result on the node. */
+  readonly execute: () => () => void;
+  readonly fail: () => void;
+}
+
+interface SentBatch {
+  readonly sentUs: number;
+  readonly operations: BatchedOperation[];
+  needsScripts: boolean;
+}
+
+class BatchingConnection {
+  executedUs = 0;
+  readonly #store: SimulatedStore;
+  readonly #node: number;
+  readonly #run: (callback: () => void) => void;
+  #lastBatch: SentBatch | undefined;
+  readonly #lastArrivalUs: Record<Direction, number> = { request: 0, response: 0 };
+
+  constructor(store: SimulatedStore, node: number, run: (callback: () => void) => void) {
+    this.#store = store;
+    this.#node = node;
+    this.#run = run;
+  }
+
+  /**
+   * Runs `execute` when the call reaches the store, and resolves when the response is back.
+   * @param kind "script" if Redis would need a Lua script for it.
+   * @throws TidegateError STORE_UNAVAILABLE if the store rejects the call or does not respond in time.
+   */
+  call<T>(kind: "script" | "plain", execute: () => T): Promise<T> {
+    const batch = this.#joinOrSendBatch();
+    if (kind === "script") batch.needsScripts = true;
+
+    return new Promise((resolve, reject) => {
+      batch.operations.push({
+        execute() {
+          const result = execute();
+          return () => resolve(result);
+        },
+        fail() {
+          reject(new TidegateError("STORE_UNAVAILABLE", "the simulated store gave no answer"));
+        },
+      });
+    });
+  }
+
+  /** A batch is sent empty. Operations can still join it until the virtual time moves on. */
+  #joinOrSendBatch(): SentBatch {
+    const { nowUs } = this.#store.time;
+    const last = this.#lastBatch;
+    if (last?.sentUs === nowUs && last.operations.length < MAX_BATCH) return last;
+
+    const batch: SentBatch = { sentUs: nowUs, operations: [], needsScripts: false };
+    this.#lastBatch = batch;
+    this.#transmit(batch, "request", () => this.#arriveAtStore(batch));
+    return batch;
+  }
+
+  #arriveAtStore(batch: SentBatch): void {
+    switch (this.#store.state) {
+      case "up":
+        if (batch.needsScripts && !this.#store.hasScripts) this.#askForScripts(batch);
+        else this.#execute(batch);
+        break;
+      case "store-refuses":
+        this.#respond(batch, () => failAll(batch));
+        break;
+      case "store-hangs":
+        this.#failAtTimeout(batch);
+        break;
+      case "store-freezes":
+        this.#failAtTimeout(batch);
+        this.#store.afterOutage(() => this.#execute(batch));
+        break;
+    }
+  }
+
+  #execute(batch: SentBatch): void {
+    const deliveries = batch.operations.map(({ execute }) => execute());
+    this.#respond(batch, () => {
+      for (const deliver of deliveries) deliver();
+    });
+  }
+
+  /** As after Redis' NOSCRIPT error, the node sends the batch again with the full text of its scripts. */
+  #askForScripts(batch: SentBatch): void {
+    const arriveWithScripts = () => {
+      if (this.#store.state === "up") this.#store.hasScripts = true;
+      this.#arriveAtStore(batch);
+    };
+    this.#respond(batch, () => this.#transmit(batch, "request", arriveWithScripts));
+  }
+
+  #respond(batch: SentBatch, onResponse: () => void): void {
+    const executedUs = this.#store.time.nowUs;
+    const arriveAtNode = () => {
+      this.executedUs = executedUs;
+      onResponse();
+    };
+    this.#transmit(batch, "response", () => this.#run(arriveAtNode));
+  }
+
+  /** Carries a message over the network. As in TCP, it cannot overtake an earlier one. */
+  #transmit(batch: SentBatch, direction: Direction, onArrival: () => void): void {
+    const { time, network, isRegional } = this.#store;
+    if (direction === "request") this.#store.calls += 1;
+
+    const travelUs = network.travelUs(this.#node, direction, { isRegional });
+    if (travelUs === undefined) {
+      this.#failAtTimeout(batch);
+      return;
+    }
+    const arrivalUs = Math.max(time.nowUs + travelUs, this.#lastArrivalUs[direction]);
+    this.#lastArrivalUs[direction] = arrivalUs;
+    time.at(arrivalUs, onArrival);
+  }
+
+  #failAtTimeout(batch: SentBatch): void {
+    this.#store.time.at(batch.sentUs + TIMEOUT_US, () => this.#run(() => failAll(batch)));
+  }
+}
+
+function failAll({ operations }: SentBatch): void {
+  for (const { fail } of operations) fail();
+}
