@@ -1,94 +1,75 @@
-// Calls of the admin API, with the token of this browser tab.
+// Requests to the admin API, with the token of this browser tab.
 
-import { useEffect, useState } from "preact/hooks";
-
-const TOKEN = "tidegate-token";
+const TOKEN_STORAGE_KEY = "tidegate-token";
 const TIMEOUT_MS = 15_000;
 
-/** The status is 0 if no answer arrived. */
+/** The reason why a request has failed. */
 export interface Problem {
-  status: number;
+  /** The HTTP status. Absent if no response arrived. */
+  status?: number;
   detail: string;
+  /** The field of the request that the service rejected. */
   field?: string;
 }
 
-/** The result of a request. While a resource is polled, it may have both its last data and a problem. */
-interface Answer<T> {
+/** A single request has either data or a problem. A polled resource may have both: its last data, and a new problem. */
+export interface ApiResult<T> {
   data?: T;
   problem?: Problem;
 }
 
-interface CallOptions {
+interface RequestOptions {
   method?: string;
   body?: object;
-  read?: "json" | "blob";
-}
-
-export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
-
-/** Stores or deletes the token. The reload removes all data of the previous caller. */
-export function setToken(token?: string) {
-  if (token === undefined) sessionStorage.removeItem(TOKEN);
-  else sessionStorage.setItem(TOKEN, token);
-  location.reload();
+  responseType?: "json" | "blob";
 }
 
 /** Sends a request to a path below /admin/v1/. Never rejects. */
-export async function call<T>(
+export async function callApi<T>(
   path: string,
-  { method = "GET", body, read = "json" }: CallOptions = {},
-): Promise<Answer<T>> {
+  { method = "GET", body, responseType = "json" }: RequestOptions = {},
+): Promise<ApiResult<T>> {
   try {
+    const headers = new Headers();
+    if (hasToken()) headers.set("Authorization", `Bearer ${readToken()}`);
+    if (body) headers.set("Content-Type", "application/json");
+
     const response = await fetch(`admin/v1/${path}`, {
       method,
-      headers: {
-        ...(hasToken() && { Authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` }),
-        ...(body && { "Content-Type": "application/json" }),
-      },
+      headers,
       body: body ? JSON.stringify(body) : null,
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
-    if (response.ok) return { data: await response[read]() };
-    const { status } = response;
-    // The error page of a proxy is not JSON.
-    const { detail, field } = await response.json().catch(() => ({}));
-    return {
-      problem: { status, field, detail: detail ?? `The request failed with status ${status}.` },
-    };
+    if (!response.ok) return { problem: await readProblem(response) };
+    return { data: await response[responseType]() };
   } catch {
-    const doubt = body ? " The change may have been made: see Changes before you retry." : "";
-    return { problem: { status: 0, detail: `The service does not answer.${doubt}` } };
+    // The service may have applied a change although its response was lost.
+    const caveat = body ? " The change may have been made: see Changes before you retry." : "";
+    return { problem: { detail: `The service does not answer.${caveat}` } };
   }
+}
+
+async function readProblem(response: Response): Promise<Problem> {
+  const { status } = response;
+  // The error page of a proxy is not JSON.
+  const { detail, field } = await response.json().catch(() => ({}));
+  return { status, field, detail: detail ?? `The request failed with status ${status}.` };
 }
 
 export const isAccessProblem = (problem: Problem | undefined) =>
   problem?.status === 401 || problem?.status === 403;
 
-/**
- * Polls a resource while the tab is visible, until the service rejects the caller. Keeps the last data if a request
- * fails. A new value of `version` causes a request at once.
- */
-export function useResource<T>(path: string, version: unknown, everyMs = 2_000): Answer<T> {
-  const [state, setState] = useState<Answer<T>>({});
-  useEffect(() => {
-    let isActive = true;
-    let timer = 0;
-    const poll = async () => {
-      const answer = await call<T>(path);
-      if (!isActive) return;
-      setState((last) => (answer.problem ? { ...last, ...answer } : answer));
-      if (!isAccessProblem(answer.problem)) timer = window.setTimeout(pollIfVisible, everyMs);
-    };
-    const pollIfVisible = () => {
-      if (document.hidden) document.addEventListener("visibilitychange", poll, { once: true });
-      else poll();
-    };
-    poll();
-    return () => {
-      isActive = false;
-      clearTimeout(timer);
-      document.removeEventListener("visibilitychange", poll);
-    };
-  }, [path, version, everyMs]);
-  return state;
+const readToken = () => sessionStorage.getItem(TOKEN_STORAGE_KEY);
+
+export const hasToken = () => readToken() !== null;
+
+/** Like signOut(), it reloads the page, so that no data of the previous caller remains. */
+export function signIn(token: string) {
+  sessionStorage.setItem(TOKEN_STORAGE_KEY, token);
+  location.reload();
+}
+
+export function signOut() {
+  sessionStorage.removeItem(TOKEN_STORAGE_KEY);
+  location.reload();
 }

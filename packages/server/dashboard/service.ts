@@ -1,42 +1,38 @@
-// The data and the function that all pages share.
+// The context that all pages share: the status and the policies of the service, and a way to open a form.
 
 import { createContext, type VNode } from "preact";
 import { useContext } from "preact/hooks";
 import type { PolicyList, ServiceStatus } from "../src/node/resources.ts";
 
-/** A change that waits for its reason. Live updates do not affect it. */
-export interface Form {
+/** Describes a form that changes the service. It is a snapshot, so polling does not alter an open form. */
+export interface ChangeForm {
   title: string;
-  /** Label of the button. */
-  action: string;
+  submitLabel: string;
   isDangerous?: boolean;
   content: VNode;
-  method: string;
+  method: "POST" | "PUT" | "DELETE";
   path: string;
   /** The revision of the data that the form started with. */
   revision: number;
-  /** Returns further members of the request. */
-  read?: (fields: FormData) => object;
-  /** Describes the changed limits. */
-  difference?: (fields: FormData) => string[] | undefined;
+  /** Returns the members of the request's body that are specific to this form. */
+  readBody?: (fields: FormData) => object;
+  /** Returns a line for each edited limit, or undefined while the form shows no limits. */
+  describeEdits?: (fields: FormData) => string[] | undefined;
 }
 
-interface Shared {
+interface Service extends PolicyList {
   status: ServiceStatus;
-  /** Differs after each change of the configuration. */
-  version: string;
-  open: (form: Form) => void;
+  /** Differs after each change of the configuration, so that resources are then fetched at once. */
+  refreshKey: string;
+  openForm: (form: ChangeForm) => void;
 }
 
-export const Service = createContext({} as PolicyList & Shared);
+/** The default is never read, because every page is rendered inside the provider. */
+export const ServiceContext = createContext({} as Service);
 
-export const useService = () => useContext(Service);
+export const useService = () => useContext(ServiceContext);
 
-/** Returns a test of the caller's permission to change a policy. */
-export function useMayChange() {
+export function useMayChange(policy: string) {
   const { mayChange, mayChangeAll } = useService().status;
-  return (policy: string) => mayChangeAll || mayChange.includes(policy);
+  return mayChangeAll || mayChange.includes(policy);
 }
-
-export const useTraffic = (policyName: string) =>
-  useService().status.traffic.find(({ policy }) => policy === policyName);

@@ -1,10 +1,12 @@
 // Asks for a token after the service has rejected the caller.
 
-import { hasToken, type Problem, setToken } from "./api.ts";
-import { PageHead, ProblemNotice, withFields } from "./components.tsx";
+import { hasToken, type Problem, signIn, signOut } from "../api.ts";
+import { readText, withFields } from "../components/form-events.ts";
+import { PageHead, ProblemNotice } from "../components/layout.tsx";
 
 export function SignInPage({ problem }: { problem: Problem }) {
-  const submit = (fields: FormData) => setToken(String(fields.get("token")).trim());
+  const submit = (fields: FormData) => signIn(readText(fields, "token"));
+
   return (
     <main class="sign-in">
       <form class="card" onSubmit={withFields(submit)}>
@@ -32,7 +34,7 @@ export function SignInPage({ problem }: { problem: Problem }) {
           Sign in
         </button>
         {hasToken() && (
-          <button type="button" onClick={() => setToken()}>
+          <button type="button" onClick={signOut}>
             Sign out
           </button>
         )}

@@ -1,0 +1,93 @@
+// Traffic and events over time, drawn by uPlot. Dragging zooms.
+
+import { useLayoutEffect, useRef } from "preact/hooks";
+import uPlot from "uplot";
+import type { History } from "../../src/node/history-resources.ts";
+import { formatShort } from "../format.ts";
+import { currentRange } from "../time-range.ts";
+import { type ChartData, computeChartData } from "./chart-data.ts";
+import type { Line } from "./lines.ts";
+import { createPlotOptions, type PlotSetup } from "./plot-options.ts";
+
+const DARK_MODE = matchMedia("(prefers-color-scheme: dark)");
+const HEIGHT_PX = 200;
+const SMALL_HEIGHT_PX = 96;
+
+interface ChartProps {
+  title: string;
+  history: History | undefined;
+  lines: Line[];
+  /** A small chart has no legend. */
+  isSmall?: boolean;
+}
+
+export function Chart({ title, history, lines, isSmall = false }: ChartProps) {
+  if (history === undefined || lines.length === 0) {
+    return <p class={`empty ${isSmall ? "small-chart" : ""}`}>{explainEmptyChart(history)}</p>;
+  }
+
+  const setup = { lines, isSmall, isUnfinished: history.isUnfinished };
+  // uPlot reads its options only once, so another setup needs a new instance.
+  const key = [history.isUnfinished, ...lines.map(({ label }) => label)].join();
+  return <Plot key={key} title={title} setup={setup} data={computeChartData(history, lines)} />;
+}
+
+function explainEmptyChart(history: History | undefined) {
+  if (!history?.isOn || history.gaps.length > 0) return "No history is available.";
+  if (currentRange() || history.policies.length > 0) return "Nothing to draw in this range.";
+  return "New requests take about 20 seconds to appear here.";
+}
+
+/** Owns an instance of uPlot, and passes it the data of each render. */
+function Plot({ title, setup, data }: { title: string; setup: PlotSetup; data: ChartData }) {
+  const container = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  // The callbacks of the instance outlive this render, so they read the data from a ref.
+  const latestData = useRef(data);
+  latestData.current = data;
+
+  useLayoutEffect(() => plot.current?.setData(toAlignedData(data)));
+
+  useLayoutEffect(() => {
+    const parent = container.current as HTMLElement;
+    const size = () => ({
+      width: parent.clientWidth,
+      height: setup.isSmall ? SMALL_HEIGHT_PX : HEIGHT_PX,
+    });
+    const options = createPlotOptions(setup, () => latestData.current);
+    const instance = new uPlot({ ...size(), ...options }, toAlignedData(data), parent);
+    plot.current = instance;
+
+    // A resize inside the observer's callback would trigger the observer again.
+    const observer = new ResizeObserver(() =>
+      requestAnimationFrame(() => plot.current?.setSize(size())),
+    );
+    observer.observe(parent);
+    const redraw = () => instance.redraw();
+    DARK_MODE.addEventListener("change", redraw);
+
+    return () => {
+      DARK_MODE.removeEventListener("change", redraw);
+      observer.disconnect();
+      instance.destroy();
+      plot.current = undefined;
+    };
+  }, []);
+
+  const label = `${title}, at most: ${describePeaks(setup.lines, data)}`;
+  return <div class="chart" ref={container} role="img" aria-label={label} />;
+}
+
+/** A stepped line needs one more point to end its last step, so the last value is repeated. */
+function toAlignedData({ stepStarts, end, estimated }: ChartData): uPlot.AlignedData {
+  const columns = estimated.map((column) => [...column, column.at(-1) ?? null]);
+  return [[...stepStarts, end], ...columns];
+}
+
+function describePeaks(lines: Line[], { estimated }: ChartData) {
+  const peaks = lines.map(({ label }, index) => {
+    const values = Array.from(estimated[index] ?? [], Number);
+    return `${label} ${formatShort(Math.max(0, ...values))}`;
+  });
+  return peaks.join(", ");
+}

@@ -1,0 +1,88 @@
+// The parts of a page that show its history: the choice of the time range, and the list of events.
+
+import type { HistoryEvent } from "../../src/node/history-resources.ts";
+import { faultsFirst, isFault } from "../faults.ts";
+import { formatDuration, formatTime, withLocalTimes } from "../format.ts";
+import { linkToRange } from "../routes.ts";
+import { useService } from "../service.ts";
+import { currentRange, rangeAround } from "../time-range.ts";
+import type { TrafficReport } from "../traffic-report.ts";
+import { Card, ProblemNotice } from "./layout.tsx";
+import { PolicyLink } from "./links.tsx";
+import { Rows } from "./lists.tsx";
+import { RangePicker } from "./range-picker.tsx";
+
+const HISTORY_OFF =
+  "History is switched off (history.enabled: false). “Now” shows the last minute.";
+const KEYS_HASHED =
+  "History keeps hashes instead of keys (history.keys: hashed). Search for a key to see its history.";
+const KEYS_OFF = "History keeps no keys (history.keys: off).";
+
+/** The range picker, and the reasons why the history of the range is incomplete. */
+export function HistoryRange({ report }: { report: TrafficReport }) {
+  // If the service does not respond at all, the banner above the page reports that.
+  const hasErrorResponse = report.problem?.status !== undefined;
+
+  return (
+    <>
+      <RangePicker />
+      {hasErrorResponse && <ProblemNotice problem={report.problem} />}
+      {listCaveats(report).map((caveat) => (
+        <p class="notice accent">{caveat}</p>
+      ))}
+    </>
+  );
+}
+
+function listCaveats({ history, isLive }: TrafficReport): string[] {
+  if (history === undefined) return [];
+
+  const caveats = history.gaps.map(withLocalTimes);
+  if (!history.isOn) return [...caveats, HISTORY_OFF];
+  if (isLive) return caveats;
+
+  const fromMs = Date.parse(currentRange()?.from ?? "");
+  if (fromMs < Date.parse(history.keptFrom) - history.stepMs) {
+    caveats.push(`Nothing is kept from before ${formatTime(history.keptFrom)}.`);
+  }
+  if (history.keys === "hashed") caveats.push(KEYS_HASHED);
+  if (history.keys === "off") caveats.push(KEYS_OFF);
+  return caveats;
+}
+
+export function EventsCard({ report }: { report: TrafficReport }) {
+  const { history, isLive, liveMinutes } = report;
+  const events = (history?.events ?? []).toReversed().sort(faultsFirst);
+
+  return (
+    <Card title="Events" aside={isLive ? `last ${liveMinutes} minutes` : "outages first"}>
+      <Rows
+        items={events}
+        renderRow={(event) => <EventRow event={event} />}
+        initialCount={3}
+        emptyText={history ? "No events in this range." : "Unknown."}
+      />
+    </Card>
+  );
+}
+
+function EventRow({ event }: { event: HistoryEvent }) {
+  const { at, until, kind, policy, text } = event;
+  // While an outage lasts, the banner above the page may already show its cause.
+  const bannerHasCause = useService().status.degraded.some((line) => line.startsWith("Cause: "));
+  const isOngoingOutage = kind === "outage" && !until;
+
+  return (
+    <li>
+      <div class="actions">
+        <span class={`badge ${isFault(event) ? "warn" : ""}`}>{kind}</span>
+        <a href={linkToRange(rangeAround(at, until))}>{formatTime(at)}</a>
+        {until && (
+          <span class="muted">for {formatDuration(Date.parse(until) - Date.parse(at))}</span>
+        )}
+        {policy && <PolicyLink name={policy} />}
+      </div>
+      <p>{isOngoingOutage && bannerHasCause ? "Redis is still down." : withLocalTimes(text)}</p>
+    </li>
+  );
+}

@@ -1,0 +1,67 @@
+// Lets the user choose the time range of a page: none, a preset, or two times.
+
+import { useState } from "preact/hooks";
+import { MINUTE_MS } from "../format.ts";
+import { linkToRange, parseRoute } from "../routes.ts";
+import {
+  currentRange,
+  lastMinutes,
+  PRESET_MINUTES,
+  rangeBetween,
+  toIsoMinute,
+} from "../time-range.ts";
+import { withFields } from "./form-events.ts";
+
+export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string }) {
+  const range = currentRange();
+  const preset = parseRoute(location.hash).query.get("last");
+  const isCustom = range !== undefined && !preset;
+
+  return (
+    <div class="range">
+      <nav aria-label="Time range">
+        <a href={linkToRange({})} aria-current={range === undefined && "page"}>
+          {noRangeLabel}
+        </a>
+        {Array.from(PRESET_MINUTES.keys(), (last) => (
+          <a href={linkToRange({ last })} aria-current={last === preset && "page"}>
+            {last}
+          </a>
+        ))}
+      </nav>
+      <details open={isCustom}>
+        <summary>Custom</summary>
+        <form class="actions" onSubmit={withFields(showCustomRange)}>
+          <TimeField name="From" initialTime={(range ?? lastMinutes(60)).from} />
+          <TimeField name="To" initialTime={range?.to ?? toIsoMinute(Date.now() + MINUTE_MS)} />
+          <button type="submit">Show</button>
+        </form>
+      </details>
+    </div>
+  );
+}
+
+/** Accepts the two times in either order. */
+function showCustomRange(fields: FormData) {
+  const times = Array.from(fields.values(), (value) => Date.parse(String(value)));
+  location.hash = linkToRange(rangeBetween(Math.min(...times), Math.max(...times)));
+}
+
+function TimeField({ name, initialTime }: { name: string; initialTime: string }) {
+  // The time advances between renders, and must not overwrite the user's input.
+  const [date] = useState(new Date(initialTime));
+  const localDate = new Date(date.getTime() - date.getTimezoneOffset() * MINUTE_MS);
+  // The URL may have an invalid time, for which toJSON() returns null.
+  const value = localDate.toJSON()?.slice(0, "YYYY-MM-DDThh:mm".length);
+
+  return (
+    <input
+      type="datetime-local"
+      class="time"
+      name={name}
+      aria-label={name}
+      required
+      defaultValue={value}
+    />
+  );
+}

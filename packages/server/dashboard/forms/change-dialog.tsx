@@ -1,0 +1,168 @@
+// The dialog around every form: asks for the reason, sends the change, and shows why it was rejected.
+
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { ChangeEntry } from "../../src/node/resources.ts";
+import { callApi, type Problem } from "../api.ts";
+import { readText, withFields } from "../components/form-events.ts";
+import { ProblemNotice } from "../components/layout.tsx";
+import { ReachNotice } from "../components/origin.tsx";
+import { type ChangeForm, useService } from "../service.ts";
+
+const AUTHOR_STORAGE_KEY = "tidegate-author";
+const CONFLICT_STATUS = 409;
+
+interface ChangeDialogProps {
+  form: ChangeForm;
+  onSaved: (change: ChangeEntry) => void;
+  onClose: () => void;
+}
+
+export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
+  const { policies, status } = useService();
+  const policy = policies.find(({ name }) => `${form.path}/`.startsWith(`policies/${name}/`));
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [problem, setProblem] = useState<Problem>();
+  const [isSending, setSending] = useState(false);
+  const close = () => dialog.current?.close();
+
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    addEventListener("hashchange", close);
+    return () => removeEventListener("hashchange", close);
+  }, []);
+
+  // A problem appears at the bottom, which a long form may have scrolled out of view.
+  useLayoutEffect(() => {
+    if (problem) dialog.current?.scrollTo(0, dialog.current.scrollHeight);
+  }, [problem]);
+
+  async function submit(fields: FormData) {
+    if (isSending) return;
+
+    setSending(true);
+    setProblem(undefined);
+    sessionStorage.setItem(AUTHOR_STORAGE_KEY, readText(fields, "author"));
+    const result = await sendChange(form, fields);
+    setSending(false);
+    setProblem(result.problem);
+
+    if (result.data !== undefined) {
+      onSaved(result.data);
+      close();
+    }
+  }
+
+  function stayOpenWhileSending(event: Event) {
+    if (isSending) event.preventDefault();
+  }
+
+  return (
+    <dialog
+      ref={dialog}
+      aria-labelledby="form-title"
+      onClose={onClose}
+      onCancel={stayOpenWhileSending}
+    >
+      <form class="stack" autocomplete="off" autocapitalize="none" onSubmit={withFields(submit)}>
+        <h2 id="form-title">{form.title}</h2>
+        {form.content}
+        <ReachNotice code={policy?.code} />
+        <AuditFields caller={status.caller} />
+        <EditSummary form={form} />
+        {problem && <Rejection problem={problem} />}
+        <div class="actions submit">
+          <small class="grow">{status.deployment}</small>
+          <button type="button" disabled={isSending} onClick={close}>
+            Cancel
+          </button>
+          <button
+            type="submit"
+            class={`primary ${form.isDangerous ? "bad" : ""}`}
+            aria-disabled={isSending}
+          >
+            {form.submitLabel}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}
+
+function sendChange({ path, method, revision, readBody }: ChangeForm, fields: FormData) {
+  const body = {
+    ...readBody?.(fields),
+    reason: fields.get("reason"),
+    author: readText(fields, "author") || undefined,
+    revision,
+    // Some new limits cannot take over the old counts. The service rejects those until the user agrees in Rejection.
+    keepCounts: method === "PUT" ? !fields.has("acceptsFresh") : undefined,
+  };
+  return callApi<ChangeEntry>(path, { method, body });
+}
+
+function AuditFields({ caller }: { caller: string }) {
+  const lastAuthor = sessionStorage.getItem(AUTHOR_STORAGE_KEY) ?? undefined;
+
+  return (
+    <div class="split">
+      <label>
+        Reason
+        <input name="reason" required placeholder="e.g. a ticket number" />
+      </label>
+      <label>
+        Author
+        <input name="author" placeholder={caller} defaultValue={lastAuthor} />
+      </label>
+    </div>
+  );
+}
+
+function Rejection({ problem }: { problem: Problem }) {
+  if (problem.field === "keepCounts") {
+    return (
+      <div class="notice warn stack" role="alert">
+        <p>Not saved yet. {problem.detail}</p>
+        <label class="choice">
+          <input type="checkbox" name="acceptsFresh" />
+          Hand out the fresh limit
+        </label>
+      </div>
+    );
+  }
+
+  return (
+    <>
+      <ProblemNotice problem={problem} />
+      {problem.status === CONFLICT_STATUS && (
+        <p>Nothing was saved. Cancel to see the current state.</p>
+      )}
+    </>
+  );
+}
+
+/** Lists the edited limits while the user types. The fields are uncontrolled, so it watches the form's element. */
+function EditSummary({ form }: { form: ChangeForm }) {
+  const output = useRef<HTMLOutputElement>(null);
+  const [text, setText] = useState("");
+
+  useLayoutEffect(() => {
+    const formElement = output.current?.form as HTMLFormElement;
+
+    function update() {
+      const edits = form.describeEdits?.(new FormData(formElement));
+      if (edits === undefined) setText("");
+      else setText(edits.join("\n") || "You have not changed a limit yet.");
+    }
+
+    formElement.addEventListener("input", update);
+    // Adding or removing a limit fires no input event.
+    new MutationObserver(update).observe(formElement, { childList: true, subtree: true });
+    update();
+  }, [form]);
+
+  return (
+    <output ref={output} class="notice accent" hidden={!text}>
+      {text}
+    </output>
+  );
+}

@@ -1,0 +1,77 @@
+// The form that grants a key extra units. Only calendar windows accept grants.
+
+import type { Explanation } from "../../src/node/resources.ts";
+import { readText } from "../components/form-events.ts";
+import { type ChangeForm, useService } from "../service.ts";
+import { TargetFacts } from "./target.tsx";
+
+/** Renders nothing for a key without a calendar window. */
+export function GrantButton({ explanation }: { explanation: Explanation }) {
+  const { openForm } = useService();
+  if (listCalendarWindows(explanation).length === 0) return undefined;
+
+  // The form is created on the click, because each grant needs a new id.
+  return (
+    <button type="button" onClick={() => openForm(grantForm(explanation))}>
+      Grant units
+    </button>
+  );
+}
+
+function grantForm(explanation: Explanation): ChangeForm {
+  const { policy, key, revision } = explanation;
+  // An idempotency key: if the response is lost, sending the form again must not grant twice.
+  const id = crypto.getRandomValues(new Uint32Array(2)).join("-");
+
+  return {
+    title: "Grant extra units",
+    submitLabel: "Grant",
+    content: <GrantFields explanation={explanation} />,
+    method: "POST",
+    path: `policies/${policy}/grants`,
+    revision,
+    readBody(fields) {
+      const periodEnd = readText(fields, "periodEnd");
+      return {
+        key,
+        id,
+        units: Number(fields.get("units")),
+        limit: fields.get("limit"),
+        periodEnd: periodEnd ? new Date(periodEnd).toISOString() : undefined,
+      };
+    },
+  };
+}
+
+function GrantFields({ explanation }: { explanation: Explanation }) {
+  return (
+    <>
+      <TargetFacts target={explanation} />
+      <div class="split">
+        <label>
+          Units
+          <input name="units" type="number" min="1" required />
+        </label>
+        <label>
+          Limit
+          <select name="limit">
+            {listCalendarWindows(explanation).map(({ name }) => (
+              <option selected={name === explanation.limitName}>{name}</option>
+            ))}
+          </select>
+        </label>
+      </div>
+      <label>
+        End of the billing period (optional)
+        <input name="periodEnd" type="datetime-local" />
+      </label>
+      <p class="muted">
+        The key gets these units on top of its limit, until the end of the present period.
+      </p>
+    </>
+  );
+}
+
+function listCalendarWindows({ definitions }: Explanation) {
+  return definitions.filter(({ algorithm }) => algorithm === "calendar-window");
+}

@@ -1,0 +1,165 @@
+// The form fields for a list of limits. Each limit has an id: its index in the initial limits, or a higher number if
+// the user has added it. limit-values.ts reads the fields.
+
+import { useRef, useState } from "preact/hooks";
+import { ALGORITHMS, MAX_LIMITS } from "tidegate/internal/options";
+import { withValue } from "../components/form-events.ts";
+import {
+  fieldName,
+  type LimitOption,
+  type LimitValues,
+  limitTitle,
+  listOptions,
+} from "./limit-values.ts";
+
+const NEW_LIMIT: LimitValues = { algorithm: "fixed-window" };
+
+interface LimitFieldsProps {
+  initial: readonly LimitValues[];
+  /** The limit that denies a key. If there is one, the other initial limits start folded. */
+  exceededIndex?: number | undefined;
+  /** This many limits at the start cannot be removed. */
+  fixedCount?: number;
+  /** For an override, in which a new limit without a name would replace a limit of the policy. */
+  newLimitsNeedName?: boolean;
+}
+
+export function LimitFields({
+  initial,
+  exceededIndex,
+  fixedCount = 0,
+  newLimitsNeedName = false,
+}: LimitFieldsProps) {
+  const [ids, setIds] = useState([...initial.keys()]);
+  const addButton = useRef<HTMLButtonElement>(null);
+  const isFull = ids.length >= MAX_LIMITS;
+
+  function addLimit() {
+    if (!isFull) setIds([...ids, Math.max(initial.length, ...ids) + 1]);
+  }
+
+  function removeLimit(id: number) {
+    setIds(ids.filter((other) => other !== id));
+    // The button that has the focus is about to disappear.
+    addButton.current?.focus();
+  }
+
+  function renderLimit(id: number) {
+    const isNew = initial[id] === undefined;
+    const isExceeded = id === exceededIndex;
+    const isRemovable = ids.length > 1 && id >= fixedCount;
+
+    return (
+      <details class="limit" key={id} open={exceededIndex === undefined || isExceeded || isNew}>
+        <summary>
+          {limitTitle(initial[id], id)} {isExceeded && <span class="badge bad">exceeded</span>}
+        </summary>
+        <input type="hidden" name="limit" value={id} />
+        <OptionFields id={id} initial={initial[id]} needsName={isNew && newLimitsNeedName} />
+        {isRemovable && (
+          <button type="button" onClick={() => removeLimit(id)}>
+            Remove
+          </button>
+        )}
+      </details>
+    );
+  }
+
+  return (
+    <>
+      {ids.map(renderLimit)}
+      <div>
+        <button type="button" ref={addButton} aria-disabled={isFull} onClick={addLimit}>
+          Add a limit
+        </button>
+      </div>
+    </>
+  );
+}
+
+interface OptionFieldsProps {
+  id: number;
+  /** Undefined for a new limit. */
+  initial: LimitValues | undefined;
+  needsName: boolean;
+}
+
+/** The required options of a limit, and below them the algorithm and the other options. */
+function OptionFields({ id, initial, needsName }: OptionFieldsProps) {
+  const values = initial ?? NEW_LIMIT;
+  const [algorithm, setAlgorithm] = useState(values.algorithm);
+
+  const options = listOptions(algorithm).map((option) =>
+    needsName && option.name === "name" ? { ...option, required: true } : option,
+  );
+  const renderOption = (option: LimitOption) => (
+    <OptionField key={option.name} id={id} option={option} values={values} />
+  );
+
+  return (
+    <>
+      <div class="fields">{options.filter(({ required }) => required).map(renderOption)}</div>
+      <details open={initial === undefined}>
+        <summary>More options</summary>
+        <div class="fields">
+          <label>
+            Algorithm
+            <select
+              name={fieldName(id, "algorithm")}
+              value={algorithm}
+              onChange={withValue(setAlgorithm)}
+            >
+              {Object.keys(ALGORITHMS).map((name) => (
+                <option>{name}</option>
+              ))}
+            </select>
+          </label>
+          {options.filter(({ required }) => !required).map(renderOption)}
+        </div>
+      </details>
+    </>
+  );
+}
+
+function OptionField({
+  id,
+  option,
+  values,
+}: {
+  id: number;
+  option: LimitOption;
+  values: LimitValues;
+}) {
+  const { name, kind, required, description, example } = option;
+
+  if (kind === "flag") {
+    return (
+      <label class="choice">
+        <input type="checkbox" name={fieldName(id, name)} defaultChecked={values[name]} />
+        {toLabel(name)}: {description.toLowerCase()}
+      </label>
+    );
+  }
+
+  return (
+    <label>
+      {toLabel(name)}
+      <input
+        name={fieldName(id, name)}
+        defaultValue={values[name]}
+        required={required}
+        title={description}
+        placeholder={required ? `e.g. ${example}` : "optional"}
+      />
+    </label>
+  );
+}
+
+/** Returns "Time zone" for "timeZone", and "TTL" for "ttl". */
+function toLabel(optionName: string) {
+  const isAbbreviation = !/[aeiou]/.test(optionName);
+  if (isAbbreviation) return optionName.toUpperCase();
+
+  const words = optionName.replace(/[A-Z]/g, " $&").toLowerCase();
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}

@@ -1,0 +1,76 @@
+// The fields that all forms for an override share, also the form that blocks a key: its expiry, and two warnings.
+
+import { useState } from "preact/hooks";
+import type { OverrideEntry, OverridePage } from "../../src/node/resources.ts";
+import { readText, withValue } from "../components/form-events.ts";
+import { formatTime, withLocalTimes } from "../format.ts";
+import { useService } from "../service.ts";
+import { SLOW_POLL_MS, useResource } from "../use-resource.ts";
+import { describeMatches } from "./target.tsx";
+
+const NEVER = "never";
+const SUGGESTED_DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days", NEVER];
+
+/** For an existing override, the field starts with its end, as a time. */
+export function ExpiryField({ existing }: { existing?: OverrideEntry | undefined }) {
+  const [text, setText] = useState(existing ? formatExpiry(existing) : "1 hour");
+
+  return (
+    <>
+      <label>
+        Ends after
+        <input name="end" required list="ends" value={text} onInput={withValue(setText)} />
+        <small>Any duration, such as 2h or 1d12h, or never</small>
+      </label>
+      <datalist id="ends">
+        {SUGGESTED_DURATIONS.map((value) => (
+          <option value={value} />
+        ))}
+      </datalist>
+    </>
+  );
+}
+
+/** Returns the members of the request for an ExpiryField. An untouched field keeps the existing end. */
+export function readExpiry(fields: FormData, existing?: OverrideEntry) {
+  const text = readText(fields, "end");
+  if (text === NEVER) return {};
+  if (existing && text === formatExpiry(existing)) return { until: existing.until };
+  return { for: text };
+}
+
+const formatExpiry = ({ until }: OverrideEntry) => (until ? formatTime(until) : NEVER);
+
+/** Asks for a confirmation if the key is a pattern or an IP range. */
+export function ManyKeysWarning({ value }: { value: string }) {
+  const matches = describeMatches(value.trim());
+  if (matches === undefined) return undefined;
+
+  return (
+    <label class="notice warn choice">
+      <input type="checkbox" required />
+      This is more than one key. Apply the override to {matches}.
+    </label>
+  );
+}
+
+/** A key has only one override, so even a block for an hour would end a permanent raise. */
+export function ReplacementWarning({ policy, value }: { policy: string; value: string }) {
+  const { refreshKey } = useService();
+  const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
+  const { data } = useResource<OverridePage>(path, { refreshKey, intervalMs: SLOW_POLL_MS });
+
+  const replaced = data?.overrides.find(({ key, origin }) => origin && key === value);
+  if (replaced === undefined || isPlanOnly(replaced)) return undefined;
+
+  return (
+    <p class="notice warn">
+      This replaces the override “{withLocalTimes(replaced.summary)}”. Only an undo brings it back.
+    </p>
+  );
+}
+
+/** Whether an override only assigns a plan. Such an assignment stays in force below the key's next override. */
+export function isPlanOnly({ plan, limits }: OverrideEntry) {
+  return plan !== undefined && limits === undefined;
+}

@@ -1,0 +1,188 @@
+// The form that creates or edits an override, which gives a key other limits, a plan, no limits at all, or a block.
+
+import { useState } from "preact/hooks";
+import type { Limit } from "tidegate";
+import type { OverrideEntry } from "../../src/node/resources.ts";
+import { readText, withValue } from "../components/form-events.ts";
+import { type ChangeForm, useService } from "../service.ts";
+import { LimitFields } from "./limit-fields.tsx";
+import { describeChangedOptions, describeLimitEdits, readLimits } from "./limit-values.ts";
+import {
+  ExpiryField,
+  isPlanOnly,
+  ManyKeysWarning,
+  ReplacementWarning,
+  readExpiry,
+} from "./override-fields.tsx";
+import { TargetFacts } from "./target.tsx";
+
+/** The data that the form starts with. */
+export interface OverrideDraft {
+  policy: string;
+  revision: number;
+  /** Without it, the form has a field for the key. */
+  key?: string;
+  limits: readonly Limit[];
+  /** The first entries of `limits`, as the policy or the plan defines them. */
+  baseLimits: readonly Limit[];
+  /** The plan that the key has through a pattern. An override for the key itself must take it over. */
+  inheritedPlan?: string | undefined;
+  /** The override to edit. */
+  existing?: OverrideEntry | undefined;
+  /** The index in `limits` of the limit that denies the key. */
+  exceededIndex?: number | undefined;
+}
+
+const EFFECTS = [
+  { value: "limits", label: "Other limits" },
+  { value: "plan", label: "A plan" },
+  { value: "unlimited", label: "Unlimited" },
+  { value: "blocked", label: "Blocked" },
+] as const;
+
+type Effect = (typeof EFFECTS)[number]["value"];
+
+export function overrideForm(draft: OverrideDraft): ChangeForm {
+  return {
+    title: "Override the limits",
+    submitLabel: "Save override",
+    content: <OverrideFields draft={draft} />,
+    method: "PUT",
+    path: `policies/${draft.policy}/overrides`,
+    revision: draft.revision,
+    readBody: (fields) => readOverride(fields, draft),
+    describeEdits: (fields) =>
+      fields.has("limit") ? describeLimitEdits(fields, draft.limits) : undefined,
+  };
+}
+
+/** Members that do not apply are undefined, so the JSON omits them. */
+function readOverride(fields: FormData, draft: OverrideDraft) {
+  const effect = fields.get("effect");
+
+  return {
+    key: draft.key ?? readText(fields, "key"),
+    limits: effect === "limits" ? readLimitsToSave(fields, draft) : undefined,
+    plan: fields.get("plan") || undefined,
+    only: fields.has("only") ? true : undefined,
+    unlimited: effect === "unlimited" ? true : undefined,
+    blocked: effect === "blocked" ? true : undefined,
+    ...readExpiry(fields, draft.existing),
+  };
+}
+
+/** Unless the override replaces all limits, it omits the unchanged ones, so that they follow a new plan. */
+function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraft) {
+  const replacesAll = fields.has("only");
+
+  return [...readLimits(fields, limits)]
+    .filter(
+      ([id, limit]) => replacesAll || describeChangedOptions(baseLimits[id], limit).length > 0,
+    )
+    .map(([, limit]) => limit);
+}
+
+function OverrideFields({ draft }: { draft: OverrideDraft }) {
+  const { policy, existing } = draft;
+  const [key, setKey] = useState(draft.key ?? "");
+  const [effect, setEffect] = useState(effectOf(existing));
+
+  const definition = useService().policies.find(({ name }) => name === policy)?.definition;
+  const plans = Object.keys(definition?.plans ?? {});
+  const offeredEffects = EFFECTS.filter(({ value }) => value !== "plan" || plans.length > 0);
+
+  return (
+    <>
+      <TargetFacts target={draft} />
+      {draft.key === undefined && (
+        <label>
+          Key, pattern or IP range
+          <input
+            name="key"
+            required
+            placeholder="e.g. user:42, trial-* or 10.0.0.0/8"
+            onInput={withValue(setKey)}
+          />
+        </label>
+      )}
+      <ManyKeysWarning value={key} />
+      {!existing && <ReplacementWarning policy={policy} value={key} />}
+      <div class="choices" role="radiogroup" aria-label="Effect">
+        {offeredEffects.map(({ value, label }) => (
+          <label class="choice">
+            <input
+              type="radio"
+              name="effect"
+              value={value}
+              checked={effect === value}
+              onChange={() => setEffect(value)}
+            />
+            {label}
+          </label>
+        ))}
+      </div>
+      <ExpiryField existing={existing} />
+      {effect === "limits" && <CustomLimits draft={draft} plans={plans} />}
+      {effect === "plan" && <PlanField plans={plans} selected={existing?.plan} />}
+    </>
+  );
+}
+
+function effectOf(override: OverrideEntry | undefined): Effect {
+  if (override === undefined) return "limits";
+  if (override.blocked) return "blocked";
+  if (override.unlimited) return "unlimited";
+  return isPlanOnly(override) ? "plan" : "limits";
+}
+
+/** The limits of the override, and the choice of what happens to those that the user leaves unchanged. */
+function CustomLimits({ draft, plans }: { draft: OverrideDraft; plans: string[] }) {
+  const { existing, limits, baseLimits, exceededIndex } = draft;
+  const [replacesAll, setReplacesAll] = useState(existing?.only === true);
+  const plan = existing?.pinsPlan ? existing.plan : draft.inheritedPlan;
+
+  return (
+    <>
+      <LimitFields
+        initial={limits}
+        exceededIndex={exceededIndex}
+        fixedCount={replacesAll ? 0 : baseLimits.length}
+        newLimitsNeedName
+      />
+      <details open={Boolean(existing?.only || plan)}>
+        <summary>The limits that you leave unchanged</summary>
+        <label class="choice">
+          <input
+            type="checkbox"
+            name="only"
+            checked={replacesAll}
+            onChange={() => setReplacesAll(!replacesAll)}
+          />
+          Only these limits. If unchecked, limits that you do not edit follow the policy or the
+          plan.
+        </label>
+        {!replacesAll && plans.length > 0 && <PlanField plans={plans} selected={plan} isOptional />}
+      </details>
+    </>
+  );
+}
+
+interface PlanFieldProps {
+  plans: string[];
+  selected: string | undefined;
+  isOptional?: boolean;
+}
+
+function PlanField({ plans, selected, isOptional = false }: PlanFieldProps) {
+  return (
+    <label>
+      Plan
+      <select name="plan">
+        {isOptional && <option value="">the key's current plan</option>}
+        {plans.map((name) => (
+          <option selected={name === selected}>{name}</option>
+        ))}
+      </select>
+    </label>
+  );
+}

@@ -1,0 +1,145 @@
+// The cards on the page of a key. Each shows one section of the service's explanation of that key.
+
+import { DENIAL_WORDS } from "../../src/base/words.ts";
+import type { Denial, Explanation } from "../../src/node/resources.ts";
+import { FormButton } from "../components/form-button.tsx";
+import { withFields } from "../components/form-events.ts";
+import { Bar, Card, Facts } from "../components/layout.tsx";
+import { Key } from "../components/links.tsx";
+import { Byline } from "../components/origin.tsx";
+import { formatDuration, formatExact, formatTime, withLocalTimes } from "../format.ts";
+import { removeOverrideForm } from "../forms/key-forms.tsx";
+import { undoForm } from "../forms/undo-form.tsx";
+import { linkTo } from "../routes.ts";
+import { useMayChange } from "../service.ts";
+
+interface CardProps {
+  explanation: Explanation;
+}
+
+export function UsageCard({ explanation }: CardProps) {
+  const { limits, plan, allowed, limitName, estimated } = explanation;
+
+  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
+    const isExceeded = !allowed && name === limitName;
+    const usage = `${formatExact(limit - remaining)} of ${formatExact(limit)} used`;
+    const usedShare = limit === 0 ? 0 : 1 - remaining / limit;
+
+    return (
+      <li key={name}>
+        <div class="line">
+          <strong>{name}</strong>
+          {isExceeded && <span class="badge bad">exceeded</span>}
+          <span class="number">{estimated ? `about ${usage}` : usage}</span>
+        </div>
+        <Bar share={usedShare} tone={isExceeded ? "bad" : "accent"} />
+        <p class="muted">
+          {summary}
+          {resetAfterMs > 0 && ` · full again in ${formatDuration(resetAfterMs)}`}
+        </p>
+      </li>
+    );
+  });
+
+  return (
+    <Card title="Limits" aside={plan && `plan ${plan}`}>
+      {rows.length > 0 ? (
+        <ul class="rows">{rows}</ul>
+      ) : (
+        <p class="empty">No counts are available for this key.</p>
+      )}
+    </Card>
+  );
+}
+
+export function GrantsCard({ explanation: { grants, policy, revision } }: CardProps) {
+  const mayChange = useMayChange(policy);
+  if (grants === undefined) return undefined;
+
+  return (
+    <Card title="Grants">
+      <ul class="rows">
+        {grants.map((grant) => (
+          <li key={grant.id} class="entry">
+            <div>
+              <p class="lead">{withLocalTimes(grant.summary)}</p>
+              <Byline origin={grant} />
+            </div>
+            {mayChange && <FormButton form={undoForm(grant, revision)}>Undo</FormButton>}
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+export function OverrideCard({ explanation: { override, policy, revision } }: CardProps) {
+  const mayChange = useMayChange(policy);
+  if (override === undefined) return undefined;
+
+  const { key, origin, summary } = override;
+  // An override without an origin is from the configuration file, and can only be removed there.
+  const isRemovable = mayChange && origin !== undefined;
+  const removeForm = removeOverrideForm({ policy, key, revision }, override);
+
+  return (
+    <Card title="Override" aside={isRemovable && <FormButton form={removeForm}>Remove</FormButton>}>
+      <div>
+        <Key value={key} />
+        <p class="lead">{withLocalTimes(summary)}</p>
+        <Byline origin={origin} />
+      </div>
+    </Card>
+  );
+}
+
+export function DenialCard({ denial }: { denial: Denial }) {
+  const { at, source, limitName, remaining, limit, retryAfterMs, node, revision } = denial;
+  // Only a denial that no limit caused has such a reason, for example during an outage.
+  const reason = DENIAL_WORDS.get(`(${source})`) ?? DENIAL_WORDS.get(limitName);
+
+  const facts = {
+    Time: formatTime(at),
+    Reason: reason,
+    Limit: reason
+      ? undefined
+      : `${limitName}: ${formatExact(remaining)} of ${formatExact(limit)} left`,
+    "Retry after": retryAfterMs === null ? "never" : formatDuration(retryAfterMs),
+    Node: node,
+    Revision: revision,
+  };
+
+  return (
+    <Card title="The denial with this id">
+      <Facts of={facts} />
+    </Card>
+  );
+}
+
+/** Where the explanation comes from, and a form that requests it for another cost. */
+export function SourceCard({ explanation }: CardProps) {
+  const { policy, key, cost, node, revision, code, fileHash, freshness } = explanation;
+
+  function applyCost(fields: FormData) {
+    location.hash = linkTo("key", { policy, key, cost: String(fields.get("cost")) });
+  }
+
+  return (
+    <Card title="About this answer">
+      <p>{withLocalTimes(freshness)}</p>
+      <Facts of={{ Node: node, Revision: revision, "Policy hash": code ? undefined : fileHash }} />
+      <form class="line bottom" onSubmit={withFields(applyCost)}>
+        <label class="grow">
+          Cost of the request
+          <input
+            name="cost"
+            required
+            defaultValue={JSON.stringify(cost)}
+            title='A number, or JSON: {"tokens": 1200}'
+          />
+        </label>
+        <button type="submit">Apply</button>
+      </form>
+    </Card>
+  );
+}

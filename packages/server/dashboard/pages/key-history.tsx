@@ -1,0 +1,108 @@
+// The charts on the page of a key: its requests, and the units that it took beside its tightest limit.
+
+import type { Explanation } from "../../src/node/resources.ts";
+import { Chart } from "../chart/chart.tsx";
+import { type LimitLine, type Line, outcomeLines } from "../chart/lines.ts";
+import { EventsCard, HistoryRange } from "../components/history.tsx";
+import { Card } from "../components/layout.tsx";
+import { useService } from "../service.ts";
+import { LIVE_CHART_MINUTES } from "../time-range.ts";
+import { useTrafficReport } from "../traffic-report.ts";
+
+const NOT_RECORDED =
+  "This key has no history in this range: only the busiest and most denied keys are recorded. " +
+  "It may still have been denied.";
+
+export function KeyHistory({ explanation }: { explanation: Explanation }) {
+  const { policy, key } = explanation;
+  const report = useTrafficReport({ policy, key }, LIVE_CHART_MINUTES);
+  const liveDenials = useLiveDenials(policy, key);
+  const { history, perStep, isLive } = report;
+
+  if (!history?.key) {
+    const recordsKeys = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
+    // Nodes write their history some seconds after they report their traffic.
+    const willBeRecorded = isLive && liveDenials !== undefined;
+
+    return (
+      <>
+        <HistoryRange report={report} />
+        {recordsKeys && !willBeRecorded && <p class="notice accent">{NOT_RECORDED}</p>}
+      </>
+    );
+  }
+
+  const counts = history.key.points.map(({ units }) => units);
+  const unitLines: Line[] = [
+    { kind: "counts", label: "Taken", tone: "accent", counts },
+    ...tightestLimitLines(explanation, history.stepMs),
+  ];
+
+  return (
+    <>
+      <HistoryRange report={report} />
+      <div class="columns">
+        <Card title="Requests" aside={perStep}>
+          <Chart title="Requests" history={history} lines={outcomeLines([history.key])} />
+        </Card>
+        <Card title="Units and limit" aside={perStep}>
+          <Chart title="Units" history={history} lines={unitLines} />
+        </Card>
+        {!isLive && <EventsCard report={report} />}
+      </div>
+    </>
+  );
+}
+
+/** Returns the denials of the last minute, if the key is among the most denied ones of its policy. */
+export function useLiveDenials(policy: string, key: string) {
+  const traffic = useService().status.traffic.find((entry) => entry.policy === policy);
+  return traffic?.mostDenied.find((entry) => entry.key === key)?.count;
+}
+
+/** The units that a limit allows in one step of the chart. */
+interface StepAllowance {
+  label: string;
+  maxUnits: number;
+  /** For a bucket, the refill. A key that keeps sending has an empty bucket, and gets no more than this. */
+  sustainedUnits?: number;
+}
+
+function tightestLimitLines(explanation: Explanation, stepMs: number): LimitLine[] {
+  const [tightest] = listAllowances(explanation, stepMs).sort((a, b) => a.maxUnits - b.maxUnits);
+  if (tightest === undefined) return [];
+
+  const { label, maxUnits, sustainedUnits } = tightest;
+  const lines: LimitLine[] = [{ kind: "limit", label, tone: "bad", unitsPerStep: maxUnits }];
+  if (sustainedUnits) {
+    lines.push({
+      kind: "limit",
+      label: "Sustained rate",
+      tone: "warn",
+      unitsPerStep: sustainedUnits,
+    });
+  }
+  return lines;
+}
+
+function listAllowances({ limits, definitions }: Explanation, stepMs: number): StepAllowance[] {
+  return limits.flatMap(({ name, limit, windowMs }, index) => {
+    if (windowMs === undefined) return [];
+
+    const windowsPerStep = stepMs / windowMs;
+    if (definitions[index]?.algorithm.endsWith("bucket")) {
+      return {
+        label: `Limit “${name}”, burst + refill`,
+        maxUnits: Math.round(limit * (1 + windowsPerStep)),
+        // Keep one decimal, because a short step may refill less than one unit.
+        sustainedUnits: Math.round(10 * limit * windowsPerStep) / 10,
+      };
+    }
+
+    // A key may take a whole daily quota in one step, so the limit is not spread over its window.
+    return {
+      label: `Limit “${name}” now`,
+      maxUnits: Math.round(limit * Math.ceil(windowsPerStep)),
+    };
+  });
+}

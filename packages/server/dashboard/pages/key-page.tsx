@@ -1,0 +1,145 @@
+// The page of a key. It shows the service's explanation of the key, which has its next decision and the reasons, and
+// offers the buttons that change the key.
+
+import type { Explanation } from "../../src/node/resources.ts";
+import { FormButton } from "../components/form-button.tsx";
+import { Loading, PageHead, ProblemNotice, type Tone } from "../components/layout.tsx";
+import { Key, PolicyLink } from "../components/links.tsx";
+import { ReachNotice } from "../components/origin.tsx";
+import { formatTime, plural } from "../format.ts";
+import { GrantButton } from "../forms/grant-form.tsx";
+import { blockForm } from "../forms/key-forms.tsx";
+import { isPlanOnly } from "../forms/override-fields.tsx";
+import { type OverrideDraft, overrideForm } from "../forms/override-form.tsx";
+import { ReleaseButtons } from "../forms/release-buttons.tsx";
+import { useMayChange, useService } from "../service.ts";
+import { currentRange, LIVE_CHART_MINUTES, lastMinutes } from "../time-range.ts";
+import { useResource } from "../use-resource.ts";
+import { DenialCard, GrantsCard, OverrideCard, SourceCard, UsageCard } from "./key-cards.tsx";
+import { KeyHistory, useLiveDenials } from "./key-history.tsx";
+
+const EXPLAIN_PARAMETERS = ["policy", "key", "cost", "plan"];
+
+export function KeyPage({ query }: { query: URLSearchParams }) {
+  const { refreshKey } = useService();
+  const { data: explanation, problem } = useResource<Explanation>(
+    `explain?${toExplainQuery(query)}`,
+    { refreshKey },
+  );
+
+  if (explanation === undefined) {
+    return (
+      <>
+        <PageHead title="Key" />
+        <Loading problem={problem} />
+      </>
+    );
+  }
+
+  const { policy, key, code, denial } = explanation;
+  const note = (
+    <>
+      Key of the policy <PolicyLink name={policy} />
+    </>
+  );
+
+  return (
+    <>
+      <PageHead title="Key" heading={<Key value={key} />} note={note}>
+        <ReleaseButtons explanation={explanation} />
+        <ChangeButtons explanation={explanation} />
+      </PageHead>
+      <ProblemNotice problem={problem} />
+      {code?.isRunning === false && <ReachNotice code={code} />}
+      <Verdict explanation={explanation} />
+      <KeyHistory explanation={explanation} />
+      <div class="split">
+        <div class="stack">
+          {denial && <DenialCard denial={denial} />}
+          <UsageCard explanation={explanation} />
+          <GrantsCard explanation={explanation} />
+          <OverrideCard explanation={explanation} />
+        </div>
+        <SourceCard explanation={explanation} />
+      </div>
+    </>
+  );
+}
+
+/** The URL of the page has either the id of a denial, or a policy and a key. */
+function toExplainQuery(pageQuery: URLSearchParams) {
+  const id = pageQuery.get("id");
+  if (id) return new URLSearchParams({ id });
+
+  const parameters = [...pageQuery].filter(([name]) => EXPLAIN_PARAMETERS.includes(name));
+  const range = currentRange() ?? lastMinutes(LIVE_CHART_MINUTES);
+  return new URLSearchParams({ ...Object.fromEntries(parameters), ...range });
+}
+
+function ChangeButtons({ explanation }: { explanation: Explanation }) {
+  const mayChange = useMayChange(explanation.policy);
+  if (!mayChange) return undefined;
+
+  return (
+    <>
+      <GrantButton explanation={explanation} />
+      <FormButton form={overrideForm(draftOverride(explanation))}>Override limits</FormButton>
+      {explanation.limitName !== "blocked" && (
+        <FormButton form={blockForm(explanation)}>Block</FormButton>
+      )}
+    </>
+  );
+}
+
+function draftOverride(explanation: Explanation): OverrideDraft {
+  const { policy, key, revision, override, recent, allowed } = explanation;
+  const exceededName = recent?.limitName ?? (allowed ? undefined : explanation.limitName);
+  const exceededIndex = explanation.limits.findIndex(({ name }) => name === exceededName);
+  // The override that applies may be for a pattern. The form then creates another for the key itself.
+  const isForThisKey = override?.key === key;
+
+  return {
+    policy,
+    key,
+    revision,
+    limits: explanation.definitions,
+    baseLimits: override?.only ? [] : explanation.baseLimits,
+    inheritedPlan: isForThisKey ? undefined : override?.plan,
+    existing: isForThisKey && !isPlanOnly(override) ? override : undefined,
+    exceededIndex: exceededIndex >= 0 ? exceededIndex : undefined,
+  };
+}
+
+/** The next decision, and the recent denials. A busy key alternates, so the decision alone could mislead. */
+function Verdict({ explanation }: { explanation: Explanation }) {
+  const { policy, key, allowed, summary, allowedAt, onlyHeld, recent, historyNote, source } =
+    explanation;
+  const liveDenials = useLiveDenials(policy, key);
+  const liveSummary = liveDenials
+    ? `At least ${plural(liveDenials, "denial")} in the last minute.`
+    : undefined;
+  const recentDenials = recent?.summary ?? liveSummary;
+  // Permits may be released early, and a store may come back at any time.
+  const isWaitCertain = !allowed && !onlyHeld && source !== "fail-closed";
+
+  return (
+    <section class={`notice verdict ${chooseTone(explanation, recentDenials)}`}>
+      <h2>{summary}</h2>
+      {isWaitCertain && allowedAt && <p>The wait ends on {formatTime(allowedAt)}.</p>}
+      {recentDenials && <p class="lead">{recentDenials}</p>}
+      {recent && (
+        <p>
+          The first denial was on {formatTime(recent.since)}. {recent.remedy}
+        </p>
+      )}
+      {historyNote && <p>{historyNote}</p>}
+    </section>
+  );
+}
+
+function chooseTone({ allowed, isUnused }: Explanation, recentDenials: string | undefined): Tone {
+  if (allowed === false) return "bad";
+  if (isUnused) return "accent";
+  if (recentDenials) return "warn";
+  return allowed ? "good" : "accent";
+}

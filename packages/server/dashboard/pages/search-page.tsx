@@ -1,0 +1,146 @@
+// Searches all policies for a key. It lists the recorded keys that contain the text, and then the exact key.
+
+import type { Explanation } from "../../src/node/resources.ts";
+import { HistoryRange } from "../components/history.tsx";
+import { Card, Loading, PageHead } from "../components/layout.tsx";
+import { Key, KeyLink } from "../components/links.tsx";
+import { Rows } from "../components/lists.tsx";
+import { plural, withLocalTimes } from "../format.ts";
+import { ReleaseButtons } from "../forms/release-buttons.tsx";
+import { useService } from "../service.ts";
+import { currentRange, LIVE_CHART_MINUTES, lastMinutes } from "../time-range.ts";
+import { type TrafficReport, useTrafficReport } from "../traffic-report.ts";
+import { useResource } from "../use-resource.ts";
+
+const RESULT_POLL_MS = 5_000;
+
+interface Match {
+  policy: string;
+  key: string;
+  /** The recorded denials. 0 if the key was not recorded. */
+  denied: number;
+}
+
+export function SearchPage({ query }: { query: URLSearchParams }) {
+  const text = query.get("key") ?? "";
+  const report = useTrafficReport({ search: text });
+  const isLoading = !report.history && !report.problem;
+  const caption = report.isLive ? "Traffic of the last hour" : report.caption;
+
+  return (
+    <>
+      <PageHead title="Search" heading={<Key value={text} />} note={`All policies · ${caption}`} />
+      <HistoryRange report={report} />
+      {isLoading ? <Loading problem={undefined} /> : <MatchLists text={text} report={report} />}
+    </>
+  );
+}
+
+function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
+  const { policies } = useService();
+  const recorded = findRecordedKeys(text, report);
+  const recordedIds = new Set(recorded.map(idOf));
+  const unrecorded = policies
+    .map(({ name }) => ({ policy: name, key: text, denied: 0 }))
+    .filter((match) => !recordedIds.has(idOf(match)));
+  const renderRow = (match: Match) => <MatchRow key={idOf(match)} match={match} />;
+
+  return (
+    <>
+      <Card title="Keys that contain it" aside="denied keys first; add a word to narrow the search">
+        <Rows
+          items={recorded}
+          renderRow={renderRow}
+          initialCount={5}
+          emptyText="No match was recorded. Try a longer time range."
+        />
+      </Card>
+      <Card title="This exact key">
+        <Rows
+          items={unrecorded}
+          renderRow={renderRow}
+          initialCount={10}
+          emptyText="No other policies."
+        />
+      </Card>
+    </>
+  );
+}
+
+/** Returns each key that contains all words of the text once, denied keys first. */
+function findRecordedKeys(text: string, { history, traffic, isLive }: TrafficReport): Match[] {
+  const words = text.toLowerCase().split(/\s+/);
+
+  // The history is some seconds behind, and may have no readable keys, so the live traffic is searched too.
+  const liveMatches = (isLive ? traffic : [])
+    .flatMap(({ policy, mostDenied, mostUsed }) =>
+      [...mostDenied, ...mostUsed].map((entry) => ({ ...entry, policy })),
+    )
+    .filter(({ key }) => words.every((word) => key.toLowerCase().includes(word)));
+
+  const matches = [...(history?.matches ?? []), ...liveMatches];
+  matches.sort((a, b) => Number(b.denied > 0) - Number(a.denied > 0));
+
+  const ids = matches.map(idOf);
+  return matches.filter((match, index) => ids.indexOf(idOf(match)) === index);
+}
+
+const idOf = ({ policy, key }: Match) => `${policy} ${key}`;
+
+/** Polls the current state of a key. */
+function MatchRow({ match: { policy, key, denied } }: { match: Match }) {
+  const { refreshKey } = useService();
+  const range = currentRange() ?? lastMinutes(LIVE_CHART_MINUTES);
+  const path = `explain?${new URLSearchParams({ policy, key, ...range })}`;
+  const { data: explanation, problem } = useResource<Explanation>(path, {
+    refreshKey,
+    intervalMs: RESULT_POLL_MS,
+  });
+
+  if (!explanation || problem) {
+    return (
+      <li>
+        <Loading problem={problem} />
+      </li>
+    );
+  }
+
+  const { allowed, isUnused, recent, summary } = explanation;
+  const recentDenials =
+    recent?.summary ?? (denied > 0 ? `At least ${plural(denied, "denial")}.` : "");
+  const wasDenied = recentDenials !== "";
+  // The decision is unknown if only an application has the counts.
+  const mayBeDenied = allowed === false || (allowed === undefined && wasDenied);
+
+  return (
+    <li class="entry">
+      <div>
+        <div class="actions">
+          <KeyLink policy={policy} value={key} />
+          <span class="badge cut">{policy}</span>
+          <DecisionBadge explanation={explanation} wasDenied={wasDenied} />
+        </div>
+        {(wasDenied || !isUnused) && (
+          <p class="muted">
+            {withLocalTimes(summary)} {recentDenials}
+          </p>
+        )}
+      </div>
+      {mayBeDenied && <ReleaseButtons explanation={explanation} />}
+    </li>
+  );
+}
+
+function DecisionBadge({
+  explanation,
+  wasDenied,
+}: {
+  explanation: Explanation;
+  wasDenied: boolean;
+}) {
+  const { allowed, isUnused } = explanation;
+  if (allowed === false) return <span class="badge bad">Denied</span>;
+  if (wasDenied) return <span class="badge warn">Was denied</span>;
+  if (isUnused) return <span class="badge">No counts</span>;
+  return allowed ? <span class="badge good">Allowed</span> : <span class="badge">Unknown</span>;
+}
