@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createLimiter, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { parse } from "yaml";
@@ -17,7 +18,9 @@ import { policies } from "./policies.ts";
 import { readSettings, standInSettings } from "./settings.ts";
 
 /** Kubernetes kills a process after 30 s. */
-const STOP_MS = 25_000;
+const DRAIN_TIMEOUT_MS = 25_000;
+const IDLE_CHECK_MS = 100;
+const SETTLEMENT_START_MS = 100;
 const CALL_TO_TRY = {
   model: "small",
   max_tokens: 15_000,
@@ -28,6 +31,42 @@ const CALL_TO_TRY = {
 const [port = "3000", file] = process.argv.slice(2);
 const { REDIS_URL, HOST = "127.0.0.1" } = process.env;
 
+try {
+  await start();
+} catch (error) {
+  console.error(`The gateway cannot start:\n${(error as Error).message}`);
+  process.exit(1);
+}
+
+async function start(): Promise<void> {
+  const settings = file
+    ? readSettings(parse(readFileSync(file, "utf8")))
+    : standInSettings(await listen(createModelServer(), 0, "127.0.0.1"));
+
+  const store = REDIS_URL ? redisStore({ url: REDIS_URL, prefix: "ai-gateway" }) : undefined;
+  const limiter = createLimiter({ policies, store });
+  await limiter.ping();
+
+  const gateway = createGateway(limiter, settings);
+  const url = await listen(gateway, Number(port), HOST);
+  for (const signal of ["SIGINT", "SIGTERM"]) {
+    process.on(signal, () => {
+      // Under npm, one Ctrl-C arrives several times.
+      if (gateway.listening) stop(gateway, limiter);
+    });
+  }
+
+  console.log(`The gateway listens on ${url}.`);
+  if (!file) {
+    console.log(`Run this twice at once; the second call is denied:
+
+curl -iN ${url}/v1/messages -H "x-api-key: key-of-ada" -d '${JSON.stringify(CALL_TO_TRY)}'`);
+  } else if (!store) {
+    console.warn("REDIS_URL is not set, so each restart hands out all budgets again.");
+  }
+}
+
+/** Returns the URL of the server. */
 async function listen(server: Server, port: number, host: string): Promise<string> {
   await once(server.listen(port, host), "listening");
   return `http://${host}:${(server.address() as AddressInfo).port}`;
@@ -35,35 +74,12 @@ async function listen(server: Server, port: number, host: string): Promise<strin
 
 /** Lets running calls end, and settles them. */
 async function stop(gateway: Server, limiter: Limiter): Promise<void> {
-  setInterval(() => gateway.closeIdleConnections(), 100);
-  setTimeout(() => gateway.closeAllConnections(), STOP_MS);
+  setInterval(() => gateway.closeIdleConnections(), IDLE_CHECK_MS);
+  setTimeout(() => gateway.closeAllConnections(), DRAIN_TIMEOUT_MS);
   await once(gateway.close(), "close");
+
   // The last response closes one tick after the server. Its settlement starts then, and close() waits for that.
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await sleep(SETTLEMENT_START_MS);
   await limiter.close();
   process.exit(0);
-}
-
-try {
-  const settings = file
-    ? readSettings(parse(readFileSync(file, "utf8")))
-    : standInSettings(await listen(createModelServer(), 0, "127.0.0.1"));
-  const store = REDIS_URL ? redisStore({ url: REDIS_URL, prefix: "ai-gateway" }) : undefined;
-  const limiter = createLimiter({ policies, store });
-  await limiter.ping();
-  const gateway = createGateway(limiter, settings);
-  const url = await listen(gateway, Number(port), HOST);
-  // Under npm, one Ctrl-C arrives several times.
-  for (const signal of ["SIGINT", "SIGTERM"])
-    process.on(signal, () => gateway.listening && stop(gateway, limiter));
-  console.log(`The gateway listens on ${url}.`);
-  if (!file)
-    console.log(`Run this twice at once; the second call is denied:
-
-curl -iN ${url}/v1/messages -H "x-api-key: key-of-ada" -d '${JSON.stringify(CALL_TO_TRY)}'`);
-  else if (!store)
-    console.warn("REDIS_URL is not set, so each restart hands out all budgets again.");
-} catch (error) {
-  console.error(`The gateway cannot start:\n${(error as Error).message}`);
-  process.exit(1);
 }

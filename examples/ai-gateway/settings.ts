@@ -1,9 +1,11 @@
-// The upstreams and callers of the gateway. The file holds no secret: only hashes, and names of variables.
+// The settings file of the gateway: its upstreams, which are the providers of models, and its callers. The file has no
+// secrets, only hashes of keys and names of environment variables.
 
 import { createHash } from "node:crypto";
 import * as v from "valibot";
 
-export const CHAT_MAXIMUMS = ["max_completion_tokens", "max_tokens"] as const;
+/** The two fields in which Chat Completions accepts the maximum number of output tokens. */
+export const CHAT_MAX_TOKEN_FIELDS = ["max_completion_tokens", "max_tokens"] as const;
 
 const name = v.pipe(v.string(), v.nonEmpty());
 const tokens = v.pipe(v.number(), v.integer(), v.minValue(1));
@@ -28,6 +30,7 @@ const upstream = v.strictObject({
       "Write it like https://host/v1, without a slash at the end",
     ),
   ),
+  /** The environment variable that has the API key. */
   keyVariable: v.optional(
     v.pipe(
       name,
@@ -37,10 +40,13 @@ const upstream = v.strictObject({
       ),
     ),
   ),
-  /** Ollama ignores the first name. OpenAI rejects both together, and its reasoning models reject the second. */
+  /**
+   * The fields in which the maximum is sent. Ollama ignores max_completion_tokens. OpenAI rejects both together, and
+   * its reasoning models reject max_tokens.
+   */
   maximumFields: v.optional(
-    v.pipe(v.array(v.picklist(CHAT_MAXIMUMS)), v.nonEmpty()),
-    CHAT_MAXIMUMS,
+    v.pipe(v.array(v.picklist(CHAT_MAX_TOKEN_FIELDS)), v.nonEmpty()),
+    CHAT_MAX_TOKEN_FIELDS,
   ),
   models: v.record(name, price),
 });
@@ -63,16 +69,16 @@ const schema = v.strictObject({
   upstreams: v.pipe(
     v.array(upstream),
     v.nonEmpty("List an upstream"),
-    v.check((all) => isUnique(all.map((one) => one.name)), "Give each its own name"),
+    v.check((list) => isUnique(list.map(({ name }) => name)), "Give each its own name"),
     v.check(
-      (all) => isUnique(all.flatMap((one) => Object.keys(one.models))),
+      (list) => isUnique(list.flatMap(({ models }) => Object.keys(models))),
       "List each model once",
     ),
   ),
   callers: v.pipe(
     v.array(caller, "List a caller"),
     v.nonEmpty("List a caller"),
-    v.check((all) => isUnique(all.map((one) => one.keySha256)), "Give each its own key"),
+    v.check((list) => isUnique(list.map(({ keySha256 }) => keySha256)), "Give each its own key"),
   ),
 });
 
@@ -84,8 +90,10 @@ export type GatewayCaller = v.InferOutput<typeof caller>;
 export function readSettings(data: unknown): GatewaySettings {
   const { success, output, issues } = v.safeParse(schema, data);
   if (success) return output;
+
   const lines = issues.map((issue) => {
-    const message = issue.expected === "never" ? "There is no such setting" : issue.message;
+    const isUnknownKey = issue.expected === "never";
+    const message = isUnknownKey ? "There is no such setting" : issue.message;
     return `${v.getDotPath(issue) ?? "the file"}: ${message}`;
   });
   throw new Error(lines.join("\n"));

@@ -1,19 +1,22 @@
 // A Redis process that the demo starts, kills and freezes. It ends with the demo, even if that crashes.
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { createServer } from "node:net";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { DemoError } from "./terminal.ts";
 
-/** A Redis for the demo, with methods that cause its faults. */
+const READY_MESSAGE = "Ready to accept connections";
+const MAX_LOG_LENGTH = 4_000;
+
+/** A Redis for the demo, with methods that cause its faults. Each method returns a sentence about its effect. */
 export interface FailingRedis {
-  /** The address for the nodes. */
+  /** The URL for the nodes. */
   readonly url: string;
   /** A description for the introduction. */
   readonly name: string;
   /** The state after "kill" and after "freeze", in a word. */
   readonly states: { readonly kill: string; readonly freeze: string };
-  /** Each of these returns a sentence that describes it. */
   kill(): Promise<string>;
   /** Resolves when Redis accepts connections again. */
   revive(): Promise<string>;
@@ -30,16 +33,18 @@ export interface FailingRedis {
 export async function startOwnRedis(): Promise<FailingRedis> {
   const port = await freePort();
   let server = await startServer(port);
-  const end = async () => {
+
+  async function killServer() {
     server.child.kill("SIGKILL");
     await server.ended;
-  };
+  }
+
   return {
     url: `redis://127.0.0.1:${port}`,
     name: `redis-server on port ${port}, process ${server.child.pid}`,
     states: { kill: "killed", freeze: "frozen" },
     async kill() {
-      await end();
+      await killServer();
       return `kill -9 ${server.child.pid}: Redis and its counts are gone.`;
     },
     async revive() {
@@ -55,7 +60,7 @@ export async function startOwnRedis(): Promise<FailingRedis> {
       return `kill -CONT ${server.child.pid}: Redis continues with the calls that it received meanwhile.`;
     },
     async close() {
-      await end();
+      await killServer();
       return `The redis-server, process ${server.child.pid}, has ended.`;
     },
   };
@@ -68,17 +73,19 @@ interface RedisProcess {
 
 /** Starts TIDEGATE_REDIS_SERVER if it is set, or else the first of redis-server and valkey-server that is installed. */
 async function startServer(port: number): Promise<RedisProcess> {
-  const { TIDEGATE_REDIS_SERVER: given } = process.env;
-  for (const program of given ? [given] : ["redis-server", "valkey-server"]) {
+  const configured = process.env.TIDEGATE_REDIS_SERVER;
+  const programs = configured ? [configured] : ["redis-server", "valkey-server"];
+
+  for (const program of programs) {
     try {
-      return await run(program, port);
+      return await spawnServer(program, port);
     } catch (error) {
-      if (given || (error as NodeJS.ErrnoException).code !== "ENOENT") {
-        const message = `${program} did not start: ${(error as Error).message}`;
-        throw new DemoError(message);
-      }
+      const { code, message } = error as NodeJS.ErrnoException;
+      const mayTryNext = code === "ENOENT" && !configured;
+      if (!mayTryNext) throw new DemoError(`${program} did not start: ${message}`);
     }
   }
+
   throw new DemoError(
     `the demo needs a Redis, and neither redis-server nor valkey-server is on the PATH. Get one of these:
   apt-get install redis-server    on Debian and Ubuntu
@@ -89,35 +96,41 @@ TIDEGATE_REDIS_SERVER names a redis-server that is not on the PATH.`,
   );
 }
 
-/** Runs a server that stores nothing on disk. Resolves when it accepts connections. */
-function run(program: string, port: number): Promise<RedisProcess> {
-  const args = `--port ${port} --bind 127.0.0.1 --appendonly no --save`.split(" ");
-  const child = spawn(program, [...args, "", "--dir", tmpdir()]);
+/** Starts a server that stores nothing on disk. Resolves when it accepts connections. */
+async function spawnServer(program: string, port: number): Promise<RedisProcess> {
+  const network = ["--port", String(port), "--bind", "127.0.0.1"];
+  const storage = ["--appendonly", "no", "--save", "", "--dir", tmpdir()];
+  const child = spawn(program, [...network, ...storage]);
+
   const kill = () => child.kill("SIGKILL");
   process.once("exit", kill);
+  child.once("close", () => process.off("exit", kill));
+  const ended = new Promise<void>((resolve) => child.once("close", () => resolve()));
+
+  await waitUntilReady(child);
+  return { child, ended };
+}
+
+/** Rejects with the last line of the server's log if it ends before it is ready. */
+function waitUntilReady(child: ChildProcessWithoutNullStreams): Promise<void> {
   return new Promise((resolve, reject) => {
-    let output = "";
-    const ended = new Promise<void>((end) => {
-      child.once("close", () => {
-        process.off("exit", kill);
-        reject(new Error(output.trim().split("\n").at(-1) || "it exited"));
-        end();
-      });
-    });
-    child.once("error", reject);
-    const read = (text: Buffer) => {
-      output = `${output}${text}`.slice(-4_000);
-      if (output.includes("Ready to accept connections")) resolve({ child, ended });
+    let log = "";
+    const append = (chunk: Buffer) => {
+      log = `${log}${chunk}`.slice(-MAX_LOG_LENGTH);
+      if (log.includes(READY_MESSAGE)) resolve();
     };
-    child.stdout.on("data", read);
-    child.stderr.on("data", read);
+
+    child.stdout.on("data", append);
+    child.stderr.on("data", append);
+    child.once("error", reject);
+    child.once("close", () => reject(new Error(log.trim().split("\n").at(-1) || "it exited")));
   });
 }
 
 export async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise((resolve) => server.close(resolve));
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), "close");
   return port;
 }

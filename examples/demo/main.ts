@@ -24,11 +24,13 @@ function readOptions(): DemoOptions | undefined {
       help: { type: "boolean", short: "h" },
     },
   });
+
   const wholeNumber = (name: "seconds" | "nodes", min: number, max: number) => {
     const number = Number(values[name]);
     if (Number.isInteger(number) && number >= min && number <= max) return number;
     throw new DemoError(`--${name} must be a whole number from ${min} to ${max}`);
   };
+
   if (values.help) return undefined;
   return {
     redis: values.redis,
@@ -42,17 +44,26 @@ const stopped = new Promise<void>((resolve) => {
 });
 // `npm run example -- demo | head` closes the pipe early.
 process.stdout.on("error", () => process.exit());
+
 try {
   const options = readOptions();
-  if (options === undefined) console.log(USAGE);
-  else process.exitCode = (await demo(options, stopped)) ? 0 : 1;
+  if (options === undefined) {
+    console.log(USAGE);
+  } else {
+    const isLimitKept = await demo(options, stopped);
+    process.exitCode = isLimitKept ? 0 : 1;
+  }
 } catch (error) {
   const { code, message } = error as NodeJS.ErrnoException;
-  if (code?.startsWith("ERR_PARSE_ARGS")) console.error(`demo: ${message}\n\n${USAGE}`);
-  else if (error instanceof DemoError || error instanceof TidegateError)
+  if (code?.startsWith("ERR_PARSE_ARGS")) {
+    console.error(`demo: ${message}\n\n${USAGE}`);
+  } else if (error instanceof DemoError || error instanceof TidegateError) {
     console.error(`demo: ${message}`);
-  else throw error;
+  } else {
+    throw error;
+  }
   process.exitCode = 2;
 }
-// A client may still be reconnecting to a Redis that is gone.
+
+// A client may still be reconnecting to a Redis that is gone, so exit as soon as the output is flushed.
 process.stdout.write("", () => process.exit());

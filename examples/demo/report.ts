@@ -1,22 +1,32 @@
-// The lines of the demo: one for each second, one for each phase, and a verdict on the time of the answers.
+// Formats the table of the demo, which has a row for each period, and the verdict on the duration of the checks.
 
 import type { CircuitState } from "tidegate";
 import { formatDuration, formatNumber, paint } from "./terminal.ts";
-import { type DemoTally, MODES, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
+import { type DemoTally, MODES, type PolicyCounts, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";
 
-/** Room for two numbers and the longest source. */
-const WIDTHS = { allow: 20, deny: 22, local: 19, share: 19 };
-/** Columns of a line. */
-export const LINE_WIDTH = 9 + 9 + 12 + MODES.reduce((sum, mode) => sum + WIDTHS[mode], 0) + 8 + 5;
+/** The widths of the columns. That of a policy has room for two rates and its longest source. */
+const WIDTHS = {
+  label: 9,
+  redis: 9,
+  circuits: 12,
+  allow: 20,
+  deny: 22,
+  local: 19,
+  share: 19,
+  slowest: 8,
+  mark: 5,
+};
+const RATE_WIDTH = 4;
+export const LINE_WIDTH = Object.values(WIDTHS).reduce((sum, width) => sum + width);
 
 /** A second, or the time between two faults. */
 export interface Period {
   /** The state of Redis, in a word. */
   readonly redis: string;
-  /** The state of the circuits. Empty for a time in which it changes. */
+  /** The state of the circuit breakers. Empty for a longer period, in which it changes. */
   readonly circuits: string;
   readonly seconds: number;
   readonly tally: DemoTally;
@@ -24,69 +34,82 @@ export interface Period {
 
 /** Returns the two lines above the columns. */
 export function describeHeader(): string {
-  const columns = MODES.map((mode) => " yes   no by".padEnd(WIDTHS[mode])).join("");
-  const modes = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
-  const lines = [
-    `${" ".repeat(30)}${modes} slowest`,
-    `${" ".repeat(9)}${"Redis".padEnd(9)}${"circuits".padEnd(12)}${columns}  answer`,
-  ];
+  const states =
+    " ".repeat(WIDTHS.label) + "Redis".padEnd(WIDTHS.redis) + "circuits".padEnd(WIDTHS.circuits);
+  const policies = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
+  const rates = MODES.map((mode) => " yes   no by".padEnd(WIDTHS[mode])).join("");
+
+  const lines = [`${" ".repeat(states.length)}${policies} slowest`, `${states}${rates}  answer`];
   return lines.map((line) => paint("dim", line)).join("\n");
 }
 
-/** Returns one line: for each policy the answers per second, and the source of most of them. */
-export function formatPeriod(label: string, period: Period): string {
-  const { redis, circuits, seconds, tally } = period;
-  const perSecond = (count: number) => String(Math.round(count / seconds)).padStart(4);
-  const cells = MODES.map((mode) => {
-    const { allowed, denied, sources } = tally.counts.get(mode)!;
-    const [first, ...others] = [...sources].sort(([, one], [, other]) => other - one);
-    const by = `${first?.[0] ?? ""}${others.length > 0 ? "+" : ""}`.padEnd(WIDTHS[mode] - 10);
-    return `${paint("green", perSecond(allowed))} ${paint("red", perSecond(denied))} ${by}`;
-  });
+export function formatPeriod(label: string, { redis, circuits, seconds, tally }: Period): string {
   const slowestMs = tally.slowest.tookMs;
   const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : formatDuration(slowestMs);
+
   return [
-    `${label.padStart(8)} `,
-    paint(redis === UP ? "green" : "red", redis.padEnd(9)),
-    paint(circuits === "closed" ? "green" : "yellow", circuits.padEnd(12)),
-    ...cells,
-    slowest.padStart(8),
-    tally.missed > 0 ? paint("red", " LATE") : tally.stalled > 0 ? paint("yellow", " busy") : "",
+    `${label} `.padStart(WIDTHS.label),
+    paint(redis === UP ? "green" : "red", redis.padEnd(WIDTHS.redis)),
+    paint(circuits === "closed" ? "green" : "yellow", circuits.padEnd(WIDTHS.circuits)),
+    ...MODES.map((mode) => formatPolicyCell(tally.byPolicy[mode], seconds, WIDTHS[mode])),
+    slowest.padStart(WIDTHS.slowest),
+    markLateness(tally),
   ].join("");
 }
 
-/** Returns the worst state, and the number of nodes that have left "closed" unless all have. */
-export function describeCircuits(states: readonly CircuitState[]): string {
-  const down = states.filter((state) => state !== "closed");
-  if (down.length === 0) return "closed";
-  const worst = down.includes("open") ? "open" : "half-open";
-  return down.length === states.length ? worst : `${worst} ${down.length}/${states.length}`;
+/** Returns the allowed and the denied checks per second, and the most frequent source, with "+" if there are more. */
+function formatPolicyCell(
+  { allowed, denied, bySource }: PolicyCounts,
+  seconds: number,
+  width: number,
+): string {
+  const formatRate = (count: number) => String(Math.round(count / seconds)).padStart(RATE_WIDTH);
+  const [mainSource = ""] = [...bySource].sort(([, a], [, b]) => b - a).map(([source]) => source);
+  const sources = bySource.size > 1 ? `${mainSource}+` : mainSource;
+  const sourceWidth = width - 2 * (RATE_WIDTH + 1);
+
+  return `${paint("green", formatRate(allowed))} ${paint("red", formatRate(denied))} ${sources.padEnd(sourceWidth)}`;
 }
 
-/** Compares the time of all answers with the timeout. It blames the machine only for the stalls that were measured. */
-export function describeVerdict({ answers, slowest, stalled, missed, ownMs }: DemoTally): string {
+function markLateness({ lateByStalls, lateWithoutStalls }: DemoTally): string {
+  if (lateWithoutStalls > 0) return paint("red", " LATE");
+  return lateByStalls > 0 ? paint("yellow", " busy") : "";
+}
+
+/** Returns the worst state. If only some circuits are not closed, it adds their share, as in "open 2/3". */
+export function describeCircuits(states: readonly CircuitState[]): string {
+  const tripped = states.filter((state) => state !== "closed");
+  if (tripped.length === 0) return "closed";
+
+  const worst = tripped.includes("open") ? "open" : "half-open";
+  return tripped.length === states.length ? worst : `${worst} ${tripped.length}/${states.length}`;
+}
+
+/** Compares all checks with the timeout. A stall, in which the machine did not run this process, excuses a delay. */
+export function describeVerdict(tally: DemoTally): string {
+  const { checks, slowest, lateByStalls, lateWithoutStalls, slowestWithoutStallsMs } = tally;
   const timeout = `the timeout of ${TIMEOUT_MS} ms`;
   const lines = [
-    `All ${formatNumber(answers)} checks got an answer. The slowest took ${formatDuration(slowest.tookMs)}.`,
+    `All ${formatNumber(checks)} checks got an answer. The slowest took ${formatDuration(slowest.tookMs)}.`,
   ];
-  if (stalled + missed === 0) {
-    lines.push(
-      paint(
-        "green",
-        `Each stayed within ${timeout}, with ${TOLERANCE_MS} ms of tolerance for timers.`,
-      ),
-    );
+
+  if (lateByStalls + lateWithoutStalls === 0) {
+    const text = `Each stayed within ${timeout}, with ${TOLERANCE_MS} ms of tolerance for timers.`;
+    lines.push(paint("green", text));
   }
-  if (stalled > 0) {
+  if (lateByStalls > 0) {
     const stall = formatDuration(slowest.stalledMs);
     lines.push(
       `${paint("yellow", "This machine is busy")}: it did not run this process for ${stall} of that time.`,
-      `${formatNumber(stalled)} ("busy") came after ${timeout} only because of such stalls.`,
+      `${formatNumber(lateByStalls)} ("busy") came after ${timeout} only because of such stalls.`,
     );
   }
-  if (missed > 0) {
-    const own = `without stalls, up to ${formatDuration(ownMs)}`;
-    lines.push(paint("red", `${formatNumber(missed)} ("LATE") exceeded ${timeout}: ${own}.`));
+  if (lateWithoutStalls > 0) {
+    const worst = `without stalls, up to ${formatDuration(slowestWithoutStallsMs)}`;
+    lines.push(
+      paint("red", `${formatNumber(lateWithoutStalls)} ("LATE") exceeded ${timeout}: ${worst}.`),
+    );
   }
+
   return lines.map((line) => `  ${line}`).join("\n");
 }

@@ -6,7 +6,7 @@ import { DemoError, formatNumber, paint } from "./terminal.ts";
 
 const LIMIT = 100;
 const REQUESTS_PER_NODE = 150;
-/** The maximum for a policy. This part is about the count, and needs every answer from Redis. */
+/** The longest timeout that a policy accepts. The race is only valid if Redis decides every check. */
 const TIMEOUT = "1s";
 const ATTEMPTS = 4;
 /** Time for an open circuit to close again. */
@@ -30,39 +30,44 @@ export async function shareLimit(
   key: string,
   recoveryMs = RECOVERY_MS,
 ) {
-  const loners = limiters.map(() => createLimiter({ policies: SHARED }));
-  const alone = await race(loners, key, recoveryMs);
-  await Promise.all(loners.map((limiter) => limiter.close()));
+  const separateLimiters = limiters.map(() => createLimiter({ policies: SHARED }));
+  const alone = await race(separateLimiters, key, recoveryMs);
+  await Promise.all(separateLimiters.map((limiter) => limiter.close()));
+
   const shared = await race(limiters, key, recoveryMs);
   const isKept = sum(shared) === LIMIT;
+
   const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
-  const say = (counts: number[]) => `${counts.join(" + ")} = ${formatNumber(sum(counts))} allowed`;
   const text = `
   ${paint("bold", "1. One limit for all nodes.")} A user may send ${LIMIT} requests, but sends ${REQUESTS_PER_NODE} \
 to each node, all nodes at once.
 
-     If each node counts alone:  ${say(alone)}
-     With the count in Redis:    ${say(shared)}: ${verdict}`;
+     If each node counts alone:  ${formatSum(alone)}
+     With the count in Redis:    ${formatSum(shared)}: ${verdict}`;
   return { isKept, text };
 }
 
-/** Returns the number of allowed requests of each node. A race with a missing answer is void, and starts again. */
+/** Returns the number of allowed requests of each node. If Redis misses a check, the race restarts with a new key. */
 async function race(
   limiters: readonly Limiter[],
   key: string,
   recoveryMs: number,
 ): Promise<number[]> {
   for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {
-    const counts = await Promise.all(limiters.map((one) => countAllowed(one, `${key}:${attempt}`)));
+    const counts = await Promise.all(
+      limiters.map((limiter) => countAllowed(limiter, `${key}:${attempt}`)),
+    );
     if (counts.every((count) => count !== undefined)) return counts;
     await setTimeout(recoveryMs);
   }
+
   throw new DemoError(
     `Redis did not answer a check within ${TIMEOUT}, so the limit cannot be verified.\n` +
       "Use a Redis that is up, or try again when this machine is less busy.",
   );
 }
 
+/** Returns undefined if Redis did not decide one of the checks. */
 async function countAllowed(limiter: Limiter, key: string): Promise<number | undefined> {
   let count = 0;
   for (let sent = 0; sent < REQUESTS_PER_NODE; sent += 1) {
@@ -71,6 +76,10 @@ async function countAllowed(limiter: Limiter, key: string): Promise<number | und
     if (allowed) count += 1;
   }
   return count;
+}
+
+function formatSum(counts: readonly number[]): string {
+  return `${counts.join(" + ")} = ${formatNumber(sum(counts))} allowed`;
 }
 
 function sum(counts: readonly number[]): number {

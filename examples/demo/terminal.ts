@@ -1,4 +1,4 @@
-// Colours, numbers and errors for the output of the demo.
+// The output of the demo: colours, numbers, the status line and errors.
 
 import { styleText } from "node:util";
 
@@ -14,6 +14,31 @@ export function formatNumber(number: number): string {
 /** Formats a duration, rounded up: "812 ms", "12.3 s". */
 export function formatDuration(ms: number): string {
   return ms <= 999 ? `${Math.ceil(ms)} ms` : `${Math.ceil(ms / 100) / 10} s`;
+}
+
+const ERASE_LINE = "\r\u001b[2K";
+
+export interface Screen {
+  write(text: string): void;
+  /** On a terminal that is wide enough, the line replaces a status line directly before it. */
+  writeStatus(line: string): void;
+}
+
+export function createScreen(output: NodeJS.WriteStream, statusWidth: number): Screen {
+  const canReplace = output.isTTY && output.columns > statusWidth;
+  let isOnStatusLine = false;
+
+  function write(text: string) {
+    output.write(isOnStatusLine ? `\n${text}\n` : `${text}\n`);
+    isOnStatusLine = false;
+  }
+
+  function replaceStatus(line: string) {
+    output.write(isOnStatusLine ? ERASE_LINE + line : line);
+    isOnStatusLine = true;
+  }
+
+  return { write, writeStatus: canReplace ? replaceStatus : write };
 }
 
 /** Ends the demo with its message and exit code 2. */

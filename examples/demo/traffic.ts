@@ -1,4 +1,4 @@
-// The traffic of the demo: every node checks every policy 20 times a second. A tally counts the answers.
+// The traffic of the demo: every node checks every policy 20 times a second. A tally counts the decisions.
 
 import {
   type Decision,
@@ -10,26 +10,26 @@ import {
 import { watchStalls } from "./stalls.ts";
 import { every } from "./timers.ts";
 
-/** The policies, each named after its `onStoreFailure`. */
+/** The policies. Each is named after its `onStoreFailure`. */
 export const MODES = ["allow", "deny", "local", "share"] as const;
 export type Mode = (typeof MODES)[number];
 
 /** Checks of one policy by one node. */
 export const CHECKS_PER_SECOND = 20;
-/** Below the checks of one node, so that "local" denies some too. */
+/** It is below the checks of a single node, so that "local" denies some too. */
 export const LIMIT_PER_SECOND = 12;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
 
 /** The default timeout of a policy. */
 export const TIMEOUT_MS = 50;
-/** A timeout passes in five timers, and each may fire a millisecond or two late. */
+/** The limiter waits for its timeout in five steps, and the timer of each may fire a millisecond or two late. */
 export const TOLERANCE_MS = 10;
 
-/** The time of an answer. */
+/** The duration of a check. */
 export interface DemoTiming {
   readonly tookMs: number;
-  /** The part of that time in which the machine did not run this process. */
+  /** The time in stalls, during which a busy machine did not run this process. */
   readonly stalledMs: number;
 }
 
@@ -39,29 +39,43 @@ export function policiesFor(nodes: number): Record<string, PolicyOptions> {
   return Object.fromEntries(MODES.map((mode) => [mode, { limits, onStoreFailure: mode }]));
 }
 
-/** Counts the answers of a period. */
+/** The decisions of one policy. */
+export interface PolicyCounts {
+  allowed: number;
+  denied: number;
+  readonly bySource: Map<Source, number>;
+}
+
+const noCounts = (): PolicyCounts => ({ allowed: 0, denied: 0, bySource: new Map() });
+
+/** Counts the decisions of a period, and how many of them exceeded the timeout. */
 export class DemoTally {
-  answers = 0;
+  readonly byPolicy: Record<Mode, PolicyCounts> = {
+    allow: noCounts(),
+    deny: noCounts(),
+    local: noCounts(),
+    share: noCounts(),
+  };
+  checks = 0;
+  lateByStalls = 0;
+  lateWithoutStalls = 0;
   slowest: DemoTiming = { tookMs: 0, stalledMs: 0 };
-  /** Number of answers that were late only by stalls. */
-  stalled = 0;
-  /** Number of answers that were late even without their stalls. */
-  missed = 0;
-  /** The longest time of an answer without its stalls. */
-  ownMs = 0;
-  readonly counts = new Map(
-    MODES.map((mode) => [mode, { allowed: 0, denied: 0, sources: new Map<Source, number>() }]),
-  );
+  slowestWithoutStallsMs = 0;
 
   add(mode: Mode, { allowed, source }: Decision, timing: DemoTiming): void {
-    const count = this.counts.get(mode)!;
-    count[allowed ? "allowed" : "denied"] += 1;
-    count.sources.set(source, (count.sources.get(source) ?? 0) + 1);
-    this.answers += 1;
-    if (timing.tookMs > this.slowest.tookMs) this.slowest = timing;
-    this.ownMs = Math.max(this.ownMs, timing.tookMs - timing.stalledMs);
-    const lateMs = timing.tookMs - TIMEOUT_MS - TOLERANCE_MS;
-    if (lateMs > 0) this[lateMs <= timing.stalledMs ? "stalled" : "missed"] += 1;
+    const counts = this.byPolicy[mode];
+    counts[allowed ? "allowed" : "denied"] += 1;
+    counts.bySource.set(source, (counts.bySource.get(source) ?? 0) + 1);
+    this.checks += 1;
+
+    const { tookMs, stalledMs } = timing;
+    const withoutStallsMs = tookMs - stalledMs;
+    if (tookMs > this.slowest.tookMs) this.slowest = timing;
+    this.slowestWithoutStallsMs = Math.max(this.slowestWithoutStallsMs, withoutStallsMs);
+
+    const maxMs = TIMEOUT_MS + TOLERANCE_MS;
+    if (withoutStallsMs > maxMs) this.lateWithoutStalls += 1;
+    else if (tookMs > maxMs) this.lateByStalls += 1;
   }
 }
 
@@ -69,26 +83,30 @@ export class DemoTally {
 export function startTraffic(
   limiters: readonly Limiter[],
   key: string,
-  answered: (mode: Mode, decision: Decision, timing: DemoTiming) => void,
+  onDecision: (mode: Mode, decision: Decision, timing: DemoTiming) => void,
 ): () => Promise<unknown> {
   const inFlight = new Set<Promise<void>>();
   const stalls = watchStalls();
-  const check = async (limiter: Limiter, mode: Mode) => {
-    const [stalledMs, startedMs] = [stalls.totalMs(), performance.now()];
+
+  async function check(limiter: Limiter, mode: Mode) {
+    const stalledBeforeMs = stalls.totalMs();
+    const startedMs = performance.now();
     const decision = await limiter.check({ policy: mode, key });
     const tookMs = performance.now() - startedMs;
-    answered(mode, decision, { tookMs, stalledMs: stalls.totalMs() - stalledMs });
-  };
-  const cancel = every(1_000 / CHECKS_PER_SECOND, () => {
+    onDecision(mode, decision, { tookMs, stalledMs: stalls.totalMs() - stalledBeforeMs });
+  }
+
+  const stopTimer = every(1_000 / CHECKS_PER_SECOND, () => {
     for (const limiter of limiters) {
       for (const mode of MODES) {
-        const checked = check(limiter, mode).finally(() => inFlight.delete(checked));
-        inFlight.add(checked);
+        const pending = check(limiter, mode).finally(() => inFlight.delete(pending));
+        inFlight.add(pending);
       }
     }
   });
+
   return () => {
-    cancel();
+    stopTimer();
     return Promise.all(inFlight).finally(stalls.stop);
   };
 }

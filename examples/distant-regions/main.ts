@@ -8,19 +8,57 @@ import { createKeys, describeAllowed, describeSources, startNode } from "../node
 import { startRedis } from "../nodes/start-redis.ts";
 
 const ROUND_TRIPS_MS = { Virginia: 2, "São Paulo": 120, Tokyo: 250 };
+/** The nodes give credit only once they have counted each other. */
+const DISCOVERY_MS = 5_000;
+/** The time for the nodes to reconnect, and to count each other again. */
+const RECOVERY_MS = 7_000;
+
 const policy = {
   coordination: "hybrid",
   onStoreFailure: "local",
   limits: [tokenBucket({ capacity: 100, refill: "10/s" })],
 } as const;
 
+console.log(
+  'Each user may send a burst of 100, and then 10 a second. "credit" and "fallback" are answers from memory.',
+);
+const redis = await startRedis();
+const regions = await Promise.all(
+  Object.entries(ROUND_TRIPS_MS).map(async ([name, roundTripMs]) => ({
+    label: `${name}, ${roundTripMs} ms:`.padEnd(19),
+    node: await startNode({ policy, redis: await startSlowProxy(redis.url, roundTripMs) }),
+  })),
+);
+
+await runPhase("Redis runs.", { waitMs: DISCOVERY_MS });
+// kill() and revive() return a sentence about their effect.
+await runPhase(await redis.kill(), { waitMs: 0 });
+await runPhase(await redis.revive(), { waitMs: RECOVERY_MS });
+process.exit();
+
+/** Sends each region the requests of 50 ordinary users, and a flood from one more. Each phase has new keys. */
+async function runPhase(title: string, { waitMs }: { waitMs: number }): Promise<void> {
+  console.log(`\n${title}`);
+  await sleep(waitMs);
+
+  const lines = regions.map(async ({ label, node }) => {
+    const [users, flood] = await Promise.all([
+      node.send({ keys: createKeys(title + label, 50), perSecond: 50, seconds: 2 }),
+      node.send({ keys: [title + label], perSecond: 250, seconds: 2 }),
+    ]);
+    return `  ${label} users ${describeAllowed(users)} (${describeSources(users)}); a flood ${describeAllowed(flood)}`;
+  });
+  console.log((await Promise.all(lines)).join("\n"));
+}
+
 /** Returns the URL of a proxy that delays all data. */
-async function delay(url: string, roundTripMs: number): Promise<string> {
+async function startSlowProxy(url: string, roundTripMs: number): Promise<string> {
   const forward = (from: Socket, to: Socket) =>
     from
       .on("data", (data) => setTimeout(() => to.write(data), roundTripMs / 2))
       .on("close", () => to.destroy())
       .on("error", () => {});
+
   const proxy = createServer((node) => {
     const server = connect(Number(new URL(url).port), "127.0.0.1");
     forward(node, server);
@@ -29,33 +67,3 @@ async function delay(url: string, roundTripMs: number): Promise<string> {
   await once(proxy, "listening");
   return `redis://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 }
-
-console.log(
-  'Each user may send a burst of 100, and then 10 a second. "credit" and "fallback" are answers from memory.',
-);
-const redis = await startRedis();
-const regions = await Promise.all(
-  Object.entries(ROUND_TRIPS_MS).map(async ([name, ms]) => ({
-    name: `${name}, ${ms} ms:`.padEnd(19),
-    node: await startNode({ policy, redis: await delay(redis.url, ms) }),
-  })),
-);
-
-async function serve(phase: string, waitMs: number): Promise<void> {
-  console.log(`\n${phase}`);
-  await sleep(waitMs);
-  const lines = regions.map(async ({ name, node }) => {
-    const [users, flood] = await Promise.all([
-      node.send({ keys: createKeys(phase + name, 50), perSecond: 50, seconds: 2 }),
-      node.send({ keys: [phase + name], perSecond: 250, seconds: 2 }),
-    ]);
-    return `  ${name} users ${describeAllowed(users)} (${describeSources(users)}); a flood ${describeAllowed(flood)}`;
-  });
-  console.log((await Promise.all(lines)).join("\n"));
-}
-
-// The nodes give credit once they have counted each other.
-await serve("Redis runs.", 5_000);
-await serve(await redis.kill(), 0);
-await serve(await redis.revive(), 7_000);
-process.exit();

@@ -2,6 +2,7 @@
 // a queue for /mail, and few concurrent requests for /export.
 // Run: npm run example -- express [port]
 
+import type { AddressInfo } from "node:net";
 import express from "express";
 import { concurrency, createLimiter, fixedWindow, leakyBucket, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/express";
@@ -15,7 +16,7 @@ const limiter = createLimiter({
         fixedWindow({ limit: 1_000, window: "1h", name: "hourly" }),
       ],
     },
-    // If that Redis does not respond in time, other requests pass, but logins get a 503.
+    // With a Redis that does not respond in time, other requests pass, but logins get a 503.
     login: { limits: [fixedWindow({ limit: 3, window: "1m" })], onStoreFailure: "deny" },
     mail: { limits: [leakyBucket({ rate: "1/s", queue: 2 })] },
     exports: { limits: [concurrency({ limit: 2, ttl: "10s" })] },
@@ -78,15 +79,15 @@ app.get("/export", rateLimit({ limiter, policy: "exports" }), (_req, res) => {
 const port = Number(process.argv[2] ?? 3_000);
 const server = app.listen(port, "127.0.0.1", (error) => {
   if (error) throw error;
-  const address = server.address();
-  const actual = typeof address === "object" && address !== null ? address.port : port;
+
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   process.stdout.write(
     `Listening. Try, several times in a row:\n` +
-      `  curl -i http://127.0.0.1:${actual}/\n` +
-      `  curl -i http://127.0.0.1:${actual}/report\n` +
-      `  curl -i -d '{"account":"ada"}' -H 'content-type: application/json' http://127.0.0.1:${actual}/login\n` +
+      `  curl -i ${url}/\n` +
+      `  curl -i ${url}/report\n` +
+      `  curl -i -d '{"account":"ada"}' -H 'content-type: application/json' ${url}/login\n` +
       `and several at once:\n` +
-      `  curl -i -X POST http://127.0.0.1:${actual}/mail & curl -i -X POST http://127.0.0.1:${actual}/mail\n` +
-      `  curl -iN http://127.0.0.1:${actual}/export\n`,
+      `  curl -i -X POST ${url}/mail & curl -i -X POST ${url}/mail\n` +
+      `  curl -iN ${url}/export\n`,
   );
 });

@@ -12,15 +12,22 @@ import {
   startNode,
 } from "../nodes/start-node.ts";
 
+const LIMIT = 100;
+/** A bot gets some extra requests while the counts travel between the nodes. */
+const MAX_FOR_BOT = 150;
+/** The nodes notice a change of the network within this time. */
+const SETTLE_MS = 3_000;
+
 const policy = {
   coordination: "gossip",
-  limits: [tokenBucket({ capacity: 100, refill: "10/h" })],
+  limits: [tokenBucket({ capacity: LIMIT, refill: "10/h" })],
 } as const;
 
 console.log(
   "Five nodes gossip, and each visitor may send 100 requests. A shopper loads a page of 40 from one node.",
 );
 console.log("A bot floods all nodes, and gets some extra requests while their counts travel.");
+
 const ports = await Promise.all([1, 2, 3, 4, 5].map(freePort));
 const members = ports.map((port) => `127.0.0.1:${port}`);
 const secret = randomUUID();
@@ -28,33 +35,45 @@ const nodes = await Promise.all(
   ports.map((port) => startNode({ policy, peers: { port, members, secret } })),
 );
 
-async function sell(phase: string, { sides } = { sides: 1 }): Promise<void> {
-  // The nodes notice a change of the network within this time.
-  await sleep(3_000);
-  const [bot, ...pages] = await Promise.all([
-    sendToEach(nodes, { keys: [`${phase}:bot`], perSecond: 100, seconds: 2 }),
-    ...nodes.map((node, index) =>
-      node.send({ keys: [`${phase}:${index}`], perSecond: 400, seconds: 0.1 }),
-    ),
-    sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 }),
-  ]);
-  const shoppers = pages.flat();
-  const maxBot = 150 * sides;
-  console.log(`\n${phase}
-  Shoppers:    ${describeAllowed(shoppers)} (expected: all)
-  A new bot:   ${describeAllowed(bot)} (expected: ${100 * sides} to ${maxBot})
-  Ann's count: ${(await Promise.all(nodes.map((node) => node.used("ann")))).join(", ")} (she visits all nodes)`);
-  const trouble = await describeTrouble(nodes, [...shoppers, ...bot]);
-  if (countAllowed(shoppers) < shoppers.length || countAllowed(bot) > maxBot) console.log(trouble);
-}
+await sell("All nodes are connected", { sides: 1 });
 
-await sell("All nodes are connected");
+const minority = members.slice(0, 2);
+const majority = members.slice(2);
 await Promise.all(
-  nodes.map((node, index) => node.cutOff(index < 2 ? members.slice(2) : members.slice(0, 2))),
+  nodes.map((node, index) => node.cutOff(index < minority.length ? majority : minority)),
 );
 await sell("Two nodes are cut off from the other three, so each side allows the limit", {
   sides: 2,
 });
+
 await Promise.all(nodes.map((node) => node.cutOff([])));
-await sell("The partition has healed");
+await sell("The partition has healed", { sides: 1 });
 process.exit();
+
+/** Sends the traffic of a bot, of one shopper for each node, and of Ann. Only Ann keeps her key between phases. */
+async function sell(phase: string, { sides }: { sides: number }): Promise<void> {
+  await sleep(SETTLE_MS);
+
+  const [bot, pages] = await Promise.all([
+    sendToEach(nodes, { keys: [`${phase}:bot`], perSecond: 100, seconds: 2 }),
+    Promise.all(
+      nodes.map((node, index) =>
+        node.send({ keys: [`${phase}:${index}`], perSecond: 400, seconds: 0.1 }),
+      ),
+    ),
+    sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 }),
+  ]);
+  const shoppers = pages.flat();
+  const countsOfAnn = await Promise.all(nodes.map((node) => node.used("ann")));
+
+  console.log(`\n${phase}
+  Shoppers:    ${describeAllowed(shoppers)} (expected: all)
+  A new bot:   ${describeAllowed(bot)} (expected: ${LIMIT * sides} to ${MAX_FOR_BOT * sides})
+  Ann's count: ${countsOfAnn.join(", ")} (she visits all nodes)`);
+
+  // This also clears the warnings of the nodes, so it is called in every phase.
+  const trouble = await describeTrouble(nodes, [...shoppers, ...bot]);
+  const isExpected =
+    countAllowed(shoppers) === shoppers.length && countAllowed(bot) <= MAX_FOR_BOT * sides;
+  if (!isExpected) console.log(trouble);
+}

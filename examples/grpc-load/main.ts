@@ -2,102 +2,93 @@
 
 import cluster from "node:cluster";
 import { once } from "node:events";
-import { connect } from "node:http2";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { loadSync, type ServiceDefinition } from "@grpc/proto-loader";
 import { tokenBucket } from "tidegate";
 import { createConfiguration, startService } from "tidegate-server";
 import { createKeys, describeAllowed, describeTimes } from "../nodes/start-node.ts";
+import { type CheckLimit, createClient } from "./client.ts";
 
-const PROTO = join(
-  import.meta.dirname,
-  "../../packages/server/proto/tidegate/v1/rate_limiter.proto",
-);
 const SECONDS = 10;
 const PER_SECOND = 3_000;
+const CALLS = PER_SECOND * SECONDS;
 const USERS = 32;
-/** A client that has fallen behind must still stop to read its answers. */
+const LIMIT = 100;
+const WARM_UP_ROUNDS = 200;
+/** A client that has fallen behind must still stop to read its responses. */
 const MAX_IN_FLIGHT = 100;
-/** A gRPC message begins with a flag for compression, and its length. */
-const PREFIX_BYTES = 5;
+/** Beyond these bounds, the client was the bottleneck. */
+const MIN_RATE = 0.98 * PER_SECOND;
+const MAX_UTILIZATION = 0.9;
 
-if (cluster.isPrimary) {
-  const service = await startService(
-    await createConfiguration({
-      policies: { api: { limits: [tokenBucket({ capacity: 100, refill: "10/h" })] } },
-      ports: { http: 0, grpc: 0, admin: 0 },
-      log: { level: "error" },
-    }),
-  );
+// The client runs in a second process, which starts from this file too.
+if (cluster.isPrimary) await runService();
+else await runClient(process.env.TARGET!);
+
+async function runService(): Promise<void> {
+  const configuration = await createConfiguration({
+    policies: { api: { limits: [tokenBucket({ capacity: LIMIT, refill: "10/h" })] } },
+    ports: { http: 0, grpc: 0, admin: 0 },
+    log: { level: "error" },
+  });
+  const service = await startService(configuration);
   console.log(
-    `${USERS} users send ${PER_SECOND} calls a second in all, for ${SECONDS} seconds. Each user has a limit of 100.`,
+    `${USERS} users send ${PER_SECOND} calls a second in all, for ${SECONDS} seconds. ` +
+      `Each user has a limit of ${LIMIT}.`,
   );
-  [process.exitCode] = await once(
-    cluster.fork({ TARGET: `127.0.0.1:${service.addresses.grpc.port}` }),
-    "exit",
-  );
-  await service.drain();
-} else {
-  const checkLimit = createClient(process.env.TARGET!);
-  // Opens the connection, and lets Node compile both sides before the measurement.
-  for (let round = 0; round < 200; round += 1)
-    await Promise.all(
-      createKeys("warm-up", USERS).map((key) => checkLimit({ policy: "api", key })),
-    );
 
-  const answers: { allowed: boolean; ms: number }[] = [];
-  const call = async (key: string) => {
-    const sentMs = performance.now();
-    const decision = await checkLimit({ policy: "api", key }).catch(() => undefined);
-    if (decision) answers.push({ allowed: decision.allowed, ms: performance.now() - sentMs });
-  };
-  const calls: Promise<void>[] = [];
+  const client = cluster.fork({ TARGET: `127.0.0.1:${service.addresses.grpc.port}` });
+  const [exitCode] = await once(client, "exit");
+  process.exitCode = exitCode;
+  await service.drain();
+}
+
+async function runClient(target: string): Promise<void> {
+  const checkLimit = createClient(target);
+
+  // Open the connection, and let Node compile both sides before the measurement.
+  const warmUpKeys = createKeys("warm-up", USERS);
+  for (let round = 0; round < WARM_UP_ROUNDS; round += 1) {
+    await Promise.all(warmUpKeys.map((key) => checkLimit({ policy: "api", key })));
+  }
+
   const startMs = performance.now();
   const loopAtStart = performance.eventLoopUtilization();
-  for (let sent = 0; sent < PER_SECOND * SECONDS; sent += 1) {
+  const outcomes = await sendLoad(checkLimit);
+  const rate = Math.round((1_000 * CALLS) / (performance.now() - startMs));
+  const { utilization } = performance.eventLoopUtilization(loopAtStart);
+
+  console.log(`
+Rate:    ${rate} calls a second
+Latency: ${describeTimes(outcomes)}
+Errors:  ${CALLS - outcomes.length}
+Result:  ${describeAllowed(outcomes)} (expected: ${LIMIT * USERS})`);
+  if (rate < MIN_RATE || utilization > MAX_UTILIZATION) {
+    console.log(
+      `\nThis machine is too busy for ${PER_SECOND} calls a second, so the calls waited for each other.`,
+    );
+  }
+  process.exit();
+}
+
+/** Sends the calls at a steady rate. Returns the outcomes of those that did not fail. */
+async function sendLoad(checkLimit: CheckLimit) {
+  const outcomes: { allowed: boolean; ms: number }[] = [];
+
+  async function call(key: string) {
+    const sentMs = performance.now();
+    const decision = await checkLimit({ policy: "api", key }).catch(() => undefined);
+    if (decision) outcomes.push({ allowed: decision.allowed, ms: performance.now() - sentMs });
+  }
+
+  const calls: Promise<void>[] = [];
+  const startMs = performance.now();
+  for (let sent = 0; sent < CALLS; sent += 1) {
     const aheadMs = startMs + (1_000 * sent) / PER_SECOND - performance.now();
     if (aheadMs > 0) await sleep(aheadMs);
     if (sent >= MAX_IN_FLIGHT) await calls[sent - MAX_IN_FLIGHT];
     calls.push(call(`user:${sent % USERS}`));
   }
-  await Promise.all(calls);
-  const rate = Math.round((1_000 * calls.length) / (performance.now() - startMs));
-  const { utilization } = performance.eventLoopUtilization(loopAtStart);
-  console.log(`
-Rate:    ${rate} calls a second
-Latency: ${describeTimes(answers)}
-Errors:  ${calls.length - answers.length}
-Result:  ${describeAllowed(answers)} (expected: ${100 * USERS})`);
-  if (rate < 0.98 * PER_SECOND || utilization > 0.9)
-    console.log(
-      `\nThis machine is too busy for ${PER_SECOND} calls a second, so the calls waited for each other.`,
-    );
-  process.exit();
-}
 
-/** Returns CheckLimit on plain HTTP/2. At this rate, @grpc/grpc-js can fill a core, and its queue would be measured. */
-function createClient(target: string) {
-  const service = loadSync(PROTO, { defaults: true })["tidegate.v1.RateLimiter"];
-  const { path, requestSerialize, responseDeserialize } = (service as ServiceDefinition)
-    .CheckLimit!;
-  const headers = {
-    ":method": "POST",
-    ":path": path,
-    "content-type": "application/grpc",
-    te: "trailers",
-  };
-  const connection = connect(`http://${target}`);
-  return async (request: { policy: string; key: string }) => {
-    const message = requestSerialize(request);
-    const prefix = Buffer.alloc(PREFIX_BYTES);
-    prefix.writeUInt32BE(message.length, 1);
-    const chunks: Buffer[] = [];
-    const stream = connection.request(headers).on("data", (chunk) => chunks.push(chunk));
-    await once(stream.end(Buffer.concat([prefix, message])), "end");
-    if (chunks.length === 0) throw new Error("the service has answered with an error status");
-    return responseDeserialize(Buffer.concat(chunks).subarray(PREFIX_BYTES)) as {
-      allowed: boolean;
-    };
-  };
+  await Promise.all(calls);
+  return outcomes;
 }
