@@ -9,33 +9,27 @@ import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
-const peers = {};
-if (
-  names.length === 0 ||
-  names.some((name) => ["service", "frontends", "latency"].includes(name))
-) {
-  ensurePackages();
-  Object.assign(peers, installPeers());
-}
-if (names.length === 0 || names.includes("jobs")) {
-  ensurePackages();
-  peers.bottleneck = installBottleneck();
-}
-if (names.includes("bundle")) {
-  ensurePackages();
-  peers.esbuild = installEsbuild();
-}
+const runsDefaults = names.length === 0;
+const isNamed = (...candidates) => candidates.some((name) => names.includes(name));
+
+ensurePackages();
+
+const peers = runsDefaults || isNamed("service", "frontends", "latency") ? installPeers() : {};
+if (runsDefaults || isNamed("jobs")) peers.bottleneck = installBottleneck();
+if (isNamed("bundle")) peers.esbuild = installEsbuild();
 process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(peers);
-if (names.includes("clients")) {
-  ensurePackages();
+
+if (isNamed("clients")) {
   const limits = "limits==5.8.0 redis==8.2.1 hiredis==3.5.0";
   const problem = installPythonPackage(limits);
   if (problem !== undefined) throw new Error(`limits could not be installed: ${problem}.`);
   process.env.TIDEGATE_BENCH_LIMITS = pythonDirectory(limits);
 }
-if (names.includes("databases")) {
+
+if (isNamed("databases")) {
   const problem = installCondaProgram(POSTGRES);
   if (problem !== undefined) throw new Error(`PostgreSQL could not be installed: ${problem}.`);
   process.env.PATH = [condaDirectory(POSTGRES), process.env.PATH].join(delimiter);
 }
+
 runWithRedis("bench/src/main.ts", "The benchmarks");

@@ -11,38 +11,39 @@ import { listPackages } from "./packing/workspaces.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { pinnedNode } from "./setup/pinned-node.mjs";
 
-const all = listPackages().map(({ folder }) => folder);
+const TSDOWN = join(root, "node_modules", "tsdown", "dist", "run.mjs");
+const TSDOWN_CONFIG = join(root, "scripts", "packing", "tsdown-config.mjs");
+
+const allFolders = listPackages().map(({ folder }) => folder);
 const given = process.argv.slice(2);
-if (!given.every((name) => all.includes(name))) {
-  console.error(`usage: node scripts/build.mjs [${all.join("|")}]…`);
+if (!given.every((folder) => allFolders.includes(folder))) {
+  console.error(`usage: node scripts/build.mjs [${allFolders.join("|")}]…`);
   process.exit(2);
 }
+
 ensurePackages();
-for (const name of given.length === 0 ? all : given) {
-  const inputs = hashInputs(`packages/${name}`);
-  if (isBuilt(`packages/${name}`, inputs)) continue;
-  const directory = join(root, "packages", name);
-  const dist = join(directory, "dist");
+for (const folder of given.length === 0 ? allFolders : given) build(`packages/${folder}`);
+
+function build(directory) {
+  const inputHash = hashInputs(directory);
+  if (isBuilt(directory, inputHash)) return;
+
+  const dist = join(root, directory, "dist");
   rmSync(dist, { recursive: true, force: true });
-  compile(directory);
+
+  const args = [TSDOWN, "--log-level", "warn", "--config", TSDOWN_CONFIG];
+  // Standard output belongs to npm pack --json.
+  const { status } = spawnSync(pinnedNode(), args, {
+    cwd: join(root, directory),
+    stdio: ["ignore", 2, 2],
+  });
+  if (status !== 0) {
+    rmSync(dist, { recursive: true, force: true });
+    process.exit(1);
+  }
+
   const cjs = join(dist, "cjs");
   if (existsSync(cjs)) writeFileSync(join(cjs, "package.json"), '{ "type": "commonjs" }\n');
-  writePackedDocs(`packages/${name}`, process.env);
-  recordBuild(`packages/${name}`, inputs);
-}
-
-function compile(directory) {
-  const tsdown = join(root, "node_modules", "tsdown", "dist", "run.mjs");
-  const args = [
-    tsdown,
-    "--log-level",
-    "warn",
-    "--config",
-    join(root, "scripts", "packing", "tsdown-config.mjs"),
-  ];
-  // Standard output belongs to npm pack --json.
-  const { status } = spawnSync(pinnedNode(), args, { cwd: directory, stdio: ["ignore", 2, 2] });
-  if (status === 0) return;
-  rmSync(join(directory, "dist"), { recursive: true, force: true });
-  process.exit(1);
+  writePackedDocs(directory, process.env);
+  recordBuild(directory, inputHash);
 }

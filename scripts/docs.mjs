@@ -10,13 +10,14 @@ if (given !== "" && given !== "--build") {
   console.error(`usage: npm run docs [-- --build]; got ${given}`);
   process.exit(2);
 }
+
 const site = join(root, "site");
 ensurePackages();
 installApart(site);
 const program = join(site, "node_modules", "@rspress", "core", "bin", "rspress.js");
 const rspress = (...args) =>
   runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);
+
 const status = await rspress("build");
-process.exit(
-  status !== 0 || given === "--build" ? status : await rspress("preview", "--host", "127.0.0.1"),
-);
+if (status !== 0 || given === "--build") process.exit(status);
+process.exit(await rspress("preview", "--host", "127.0.0.1"));

@@ -11,6 +11,7 @@ const WITH_OWN_REDIS = ["notifications", "distant-regions", "noisy-neighbour", "
 const index = readFileSync(join(root, "examples/README.md"), "utf8");
 const rows = index.matchAll(/^\| \[(?<name>.+)\]\((?<file>.+)\) \| (?<summary>.+) \|/gm);
 const examples = Array.from(rows, ({ groups }) => groups);
+
 // The other arguments are those of the example.
 const [wanted] = process.argv.splice(2, 1);
 const example = examples.find(({ name }) => name === wanted);
@@ -24,12 +25,14 @@ if (example === undefined) {
   );
   process.exit(isUnknown ? 2 : 0);
 }
+
 // The README names the demo, so it must start soon. The packages of the service include all that it needs.
 if (wanted === "demo") ensureService();
 else ensurePackages();
+
 const hasRedisUrl = process.argv.some((argument) => /rediss?:\/\//.test(argument));
-const variables =
-  WITH_OWN_REDIS.includes(wanted) && !hasRedisUrl
-    ? { TIDEGATE_REDIS_SERVER: ensureRedisServer("Examples such as this one") ?? process.exit(1) }
-    : {};
+const variables = {};
+if (WITH_OWN_REDIS.includes(wanted) && !hasRedisUrl) {
+  variables.TIDEGATE_REDIS_SERVER = ensureRedisServer("Examples such as this one");
+}
 runSource(`examples/${example.file}`, variables);

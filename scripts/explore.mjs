@@ -29,17 +29,16 @@ if (!isNamed && !(Number(first) > 0)) {
   console.error(`       npm run explore -- ${Object.keys(SEARCHES).join("|")} [ARGS]`);
   process.exit(wantsHelp ? 0 : 2);
 }
+
 ensurePackages();
-await (isNamed ? SEARCHES[first]() : drawSeeds(Number(first), process.argv.slice(2)));
+if (isNamed) await SEARCHES[first]();
+else await drawSeeds(Number(first), process.argv.slice(2));
 
 async function drawSeeds(minutes, files) {
-  const server = ensureRedisServer("The random tests") ?? process.exit(1);
+  const server = ensureRedisServer("The random tests");
   const env = { ...process.env, TIDEGATE_REDIS_SERVER: server };
-  process.exit(
-    await runNode(["scripts/testing/explore-seeds.mjs", String(minutes), ...files], env, {
-      isLauncher: true,
-    }),
-  );
+  const args = ["scripts/testing/explore-seeds.mjs", String(minutes), ...files];
+  process.exit(await runNode(args, env, { isLauncher: true }));
 }
 
 function soak() {

@@ -32,8 +32,8 @@ let lastSignal = { name: "", at: Number.NEGATIVE_INFINITY };
 for (const name of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   process.on(name, () => {
     const at = performance.now();
-    const echo = name === lastSignal.name && at - lastSignal.at < ECHO_MS;
-    if (!echo) child.kill(name);
+    const isEcho = name === lastSignal.name && at - lastSignal.at < ECHO_MS;
+    if (!isEcho) child.kill(name);
     lastSignal = { name, at };
   });
 }

@@ -43,7 +43,5 @@ function redisEnvironment() {
     console.log("TIDEGATE_TEST_WITHOUT_REDIS=1: the tests that need redis-server are skipped.");
     return {};
   }
-  const server = ensureRedisServer();
-  if (server === undefined) process.exit(1);
-  return { TIDEGATE_REDIS_SERVER: server };
+  return { TIDEGATE_REDIS_SERVER: ensureRedisServer() };
 }

@@ -2,7 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { condaDirectory, HELM } from "../programs/conda-programs.mjs";
-import { findOnPath } from "../programs/debian-programs.mjs";
+import { findOnPath } from "../programs/find-on-path.mjs";
 import { root } from "../setup/packages.mjs";
 
 const HEADER = `\

@@ -2,8 +2,10 @@
 
 import { posix } from "node:path";
 
-const CODE_OR_LINK =
-  /^( *```\w*)([^\n]*)(\n.*?^ *```$)|\[([^[\]]*)\]\((?![a-z]+:)([^)#\s]+)(#[^)]*)?\)/gms;
+const CODE_BLOCK = /^(?<fence> *```\w*)(?<flags>[^\n]*)(?<code>\n.*?^ *```$)/ms;
+const RELATIVE_LINK = /\[(?<text>[^[\]]*)\]\((?![a-z]+:)(?<link>[^)#\s]+)(?<anchor>#[^)]*)?\)/;
+/** One pattern for both, so that no link is found inside a code block. */
+const CODE_OR_LINK = new RegExp(`${CODE_BLOCK.source}|${RELATIVE_LINK.source}`, "gms");
 
 /**
  * Replaces each link to a file by the result of `replace({ text, path, anchor })`. Both paths start at the root of the
@@ -11,7 +13,7 @@ const CODE_OR_LINK =
  */
 export function replaceLinks(page, markdown, replace) {
   return markdown.replace(CODE_OR_LINK, (...match) => {
-    const [, fence, flags, code, text, link, anchor = ""] = match;
+    const { fence, flags, code, text, link, anchor = "" } = match.at(-1);
     if (fence !== undefined) {
       const title = / file=(\S+)/.exec(flags)?.[1] ?? / (output)/.exec(flags)?.[1];
       return `${fence}${title === undefined ? "" : ` title="${title}"`}${code}`;

@@ -7,64 +7,71 @@ import { root } from "../setup/packages.mjs";
 import { replaceLinks } from "./markdown-links.mjs";
 
 const LIBRARY = "packages/tidegate";
-const COPY = `${LIBRARY}/dist`;
-
-/** The pages for contributors would be a fifth of the package's files. */
-const isCopied = (path) => /^docs\/(?!contributing|design)/.test(path);
-
-const read = (path) => readFileSync(join(root, path), "utf8");
+/** The copy of docs/ goes into this folder. Like all paths here, it starts at the root of the repository. */
+const COPY_ROOT = `${LIBRARY}/dist`;
 
 /** @param directory the package, such as "packages/server". */
 export function writePackedDocs(directory, environment) {
-  const { repository } = JSON.parse(read(`${directory}/package.json`));
-  const address = releaseAddress(repository, environment);
   const source = `${directory}/npm-readme.md`;
   const readme = `${directory}/README.md`;
-  if (address !== undefined) return writePage(source, readme, (path) => `${address}/${path}`);
-  // Installed, the packages are neighbours too, and the library's folder has the same name.
-  writePage(source, readme, inCopy(readme));
-  // The container image is built without the pages.
+
+  const releaseUrl = findReleaseUrl(directory, environment);
+  if (releaseUrl !== undefined) {
+    writePage(source, readme, (path) => `${releaseUrl}/${path}`);
+    return;
+  }
+
+  // A relative link also works after an install, because the packages are siblings in node_modules too.
+  writePage(source, readme, (path) => linkToCopy(readme, path));
+  // The container image is built without docs/.
   if (directory === LIBRARY && existsSync(join(root, "docs"))) copyDocs();
 }
 
 /** A workflow of another repository may pack a clone, so the package must name the workflow's repository too. */
-function releaseAddress(repository, environment) {
-  const isOwn = JSON.stringify(repository ?? "").includes(environment.GITHUB_REPOSITORY);
-  return isOwn ? repositoryUrl(environment) : undefined;
+function findReleaseUrl(directory, environment) {
+  const { repository } = JSON.parse(read(`${directory}/package.json`));
+  const isSameRepository = JSON.stringify(repository ?? "").includes(environment.GITHUB_REPOSITORY);
+  return isSameRepository ? repositoryUrl(environment) : undefined;
 }
 
-/** In a workflow, returns the address below which the files of its repository are. */
+/** In a GitHub workflow, returns the base URL of the files in its repository. */
 export function repositoryUrl({ GITHUB_SERVER_URL, GITHUB_REPOSITORY, GITHUB_REF_NAME }) {
   if (!GITHUB_SERVER_URL || !GITHUB_REPOSITORY || !GITHUB_REF_NAME) return undefined;
   return `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}/blob/${GITHUB_REF_NAME}`;
 }
 
 function copyDocs() {
-  for (const name of readdirSync(join(root, "docs"), { recursive: true })) {
-    const path = `docs/${name.replaceAll(sep, "/")}`;
-    if (!isCopied(path)) continue;
-    const copy = `${COPY}/${path}`;
-    if (path.endsWith(".md")) writePage(path, copy, inCopy(copy));
+  const names = readdirSync(join(root, "docs"), { recursive: true });
+  const paths = names.map((name) => `docs/${name.replaceAll(sep, "/")}`).filter(isUserDocs);
+
+  for (const path of paths) {
+    const copy = `${COPY_ROOT}/${path}`;
+    if (path.endsWith(".md")) writePage(path, copy, (target) => linkToCopy(copy, target));
     else if (/\.(svg|png)$/.test(path)) cpSync(join(root, path), join(root, copy));
   }
 }
 
-/** Returns a function that gives the way from a page to the copy of a file, if there is a copy. */
-function inCopy(page) {
-  return (path) =>
-    isCopied(path) && /^[^.]*(\.(md|svg|png))?$/.test(path)
-      ? posix.relative(posix.dirname(page), `${COPY}/${path}`)
-      : undefined;
+/** Returns the relative link from `page` to the copy of `target`, or undefined if that is not copied. */
+function linkToCopy(page, target) {
+  const isFolderPageOrPicture = /^[^.]*(\.(md|svg|png))?$/.test(target);
+  if (!isUserDocs(target) || !isFolderPageOrPicture) return undefined;
+  return posix.relative(posix.dirname(page), `${COPY_ROOT}/${target}`);
 }
 
-/** A link for which `targetOf` returns nothing becomes text. */
-function writePage(source, page, targetOf) {
+/** Copies a page with new links. If `resolveLink` returns undefined for a path, its link becomes plain text. */
+function writePage(source, destination, resolveLink) {
   const markdown = replaceLinks(source, read(source), ({ text, path, anchor }) => {
-    const target = targetOf(path);
-    return target === undefined
+    const url = resolveLink(path);
+    return url === undefined
       ? `${text} (\`${path}\` in the repository)`
-      : `[${text}](${target}${anchor})`;
+      : `[${text}](${url}${anchor})`;
   });
-  mkdirSync(dirname(join(root, page)), { recursive: true });
-  writeFileSync(join(root, page), markdown);
+
+  mkdirSync(dirname(join(root, destination)), { recursive: true });
+  writeFileSync(join(root, destination), markdown);
 }
+
+/** The pages for contributors are left out, because they would be a fifth of the package's files. */
+const isUserDocs = (path) => /^docs\/(?!contributing|design)/.test(path);
+
+const read = (path) => readFileSync(join(root, path), "utf8");

@@ -1,19 +1,23 @@
 // Settings of tsdown for the package in the working directory. Its entry points are those of its package.json.
+// A library is built as ESM and as CommonJS. The server, the only package with a command, has three builds instead.
 
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import license from "rollup-plugin-license";
-import { getBuiltins, inlineDashboard, keepPlaces, shipScenarios } from "./command-bundle.mjs";
+import { getBuiltins, inlineDashboard, keepModuleUrls, shipScenarios } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
+const isCoreLibrary = manifest.name === "tidegate";
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
 
 /** A package of this repository among the devDependencies is bundled, so that users need not install it. */
-const isPart = (id) =>
+const isBundledWorkspace = (id) =>
   /^tidegate-/.test(id) && id.split("/")[0] in (manifest.devDependencies ?? {});
-/** The library has no dependencies, so its build inlines this one. */
-const INLINED = "@noble/hashes";
-const isPackage = (id) => /^[@a-z]/.test(id) && !isAbsolute(id);
+
+/** The core library has no dependencies, so its build inlines this package. */
+const HASH_PACKAGE = "@noble/hashes";
+
+const isBareSpecifier = (id) => /^[@a-z]/.test(id) && !isAbsolute(id);
 
 /** Writes the licence of each package that has code in the bundle. */
 const listLicences = license({ thirdParty: { output: "dist/LICENSES.txt" } });
@@ -25,27 +29,28 @@ const common = {
   tsconfig: "tsconfig.build.json",
   target: false,
   deps: {
-    neverBundle: (id) => isPackage(id) && !isPart(id) && !id.startsWith(INLINED),
-    onlyBundle: manifest.name === "tidegate" ? [INLINED] : [],
+    neverBundle: (id) =>
+      isBareSpecifier(id) && !isBundledWorkspace(id) && !id.startsWith(HASH_PACKAGE),
+    onlyBundle: isCoreLibrary ? [HASH_PACKAGE] : [],
   },
   dts: true,
   outExtensions: () => ({ js: ".js", dts: ".d.ts" }),
   clean: false,
   failOnWarn: true,
-  // It comes with every use of TypeScript 7.
+  // TypeScript 7 always prints this warning.
   suppressWarnings: ["TypeScript Go is experimental"],
   checks: {
     // Else a busy machine would cause a warning.
     bundlerTimings: false,
-    // It only says that a command may load one more chunk than it needs.
+    // Harmless: a command may load one more chunk than it needs.
     ineffectiveChunkOptimization: false,
   },
 };
 
-/** Code that several entry points use stands in shared chunks, so each class exists once. */
+/** Code that several entry points use goes into shared chunks, so each class exists once. */
 const library = {
   ...common,
-  plugins: manifest.name === "tidegate" ? [listLicences] : [],
+  plugins: isCoreLibrary ? [listLicences] : [],
   outputOptions: {
     chunkFileNames: "chunks/[name]-[hash].js",
     esModule: true,
@@ -67,16 +72,22 @@ const commonJs = {
 const service = {
   ...common,
   dts: false,
-  plugins: [keepPlaces, inlineDashboard],
+  plugins: [keepModuleUrls, inlineDashboard],
   outputOptions: { chunkFileNames: "chunks/[name]-[hash].js" },
 };
 
-/** Whether an import is of a dependency that only some commands or settings need. These stay packages. */
-const isLoadedLater = (id) =>
-  !/^(tidegate|commander$|js-yaml$|pino$|valibot$)/.test(id) &&
-  Object.keys(manifest.dependencies).some((name) => `${id}/`.startsWith(`${name}/`));
+/** The dependencies that every start of the command loads. */
+const STARTUP_DEPENDENCIES = /^(tidegate|commander$|js-yaml$|pino$|valibot$)/;
 
-/** Most of the time to start went into finding and loading modules. */
+/** Whether an import is of a dependency that only some commands or settings need. These are not bundled. */
+function isLoadedLater(id) {
+  const isDependency = Object.keys(manifest.dependencies).some((name) =>
+    `${id}/`.startsWith(`${name}/`),
+  );
+  return isDependency && !STARTUP_DEPENDENCIES.test(id);
+}
+
+/** The `tidegate` command includes its dependencies, because finding and loading modules would dominate its start. */
 const command = {
   ...service,
   entry: [
@@ -86,7 +97,7 @@ const command = {
   ],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
-  plugins: [keepPlaces, inlineDashboard, getBuiltins, listLicences, shipScenarios],
+  plugins: [keepModuleUrls, inlineDashboard, getBuiltins, listLicences, shipScenarios],
   outputOptions: {
     chunkFileNames: "cli/chunks/[name]-[hash].js",
     comments: false,
@@ -105,7 +116,7 @@ const command = {
   },
 };
 
-/** Its types need only one file. */
+/** The declarations of `service`, in a build of their own so that they fit into one file. */
 const serviceTypes = { ...common, dts: { dtsOnly: true } };
 
 // biome-ignore lint/style/noDefaultExport: tsdown reads the default export.

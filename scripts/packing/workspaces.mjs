@@ -23,14 +23,14 @@ export function listWorkspaces() {
  * its dependencies. Default: all published packages.
  */
 export function listPackages(folders) {
-  const all = listWorkspaces().filter(({ manifest }) => !manifest.private);
-  const withDependencies = (one) => {
-    const needed = { ...one.manifest.dependencies, ...one.manifest.peerDependencies };
+  const published = listWorkspaces().filter(({ manifest }) => !manifest.private);
+  const withDependencies = (workspace) => {
+    const needed = { ...workspace.manifest.dependencies, ...workspace.manifest.peerDependencies };
     return [
-      ...all.filter(({ manifest }) => manifest.name in needed).flatMap(withDependencies),
-      one,
+      ...published.filter(({ manifest }) => manifest.name in needed).flatMap(withDependencies),
+      workspace,
     ];
   };
-  const chosen = all.filter(({ folder }) => folders?.includes(folder) ?? true);
+  const chosen = published.filter(({ folder }) => folders?.includes(folder) ?? true);
   return [...new Set(chosen.flatMap(withDependencies))];
 }

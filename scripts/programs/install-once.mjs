@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path";
 import { root } from "../setup/packages.mjs";
-import { findOnPath } from "./debian-programs.mjs";
+import { findOnPath } from "./find-on-path.mjs";
 
 /** A directory for something that is installed. */
 export function cacheDirectory(...names) {
@@ -21,6 +21,7 @@ export function installOnce({ directory, name, command: [installer, ...args], re
   if (existsSync(directory)) return undefined;
   if (!isAbsolute(installer) && findOnPath(installer) === undefined)
     return `this machine has no ${installer}; install it from ${remedy}`;
+
   console.error(`Installing ${name}: once per clone; it takes up to some minutes ...`);
   const options = { env: { ...process.env, ...env }, stdio: ["ignore", 2, 2] };
   const { status } = spawnSync(installer, args, options);

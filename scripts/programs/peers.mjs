@@ -1,4 +1,5 @@
-// Installs other rate limiters, to compare with in benchmarks, load generators and a bundler.
+// Installs the programs that the benchmarks need: other rate limiters to compare with (the peers), load generators and
+// a bundler. Each result is either { path }, or { problem } with the reason why the program is missing.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
@@ -12,53 +13,57 @@ const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.21.
 const BOTTLENECK = "bottleneck@2.19.5";
 const ESBUILD = "esbuild@0.28.2";
 
-/**
- * Installs each program that this machine can install.
- * @returns for each program its path, or the reason why it is missing; for the services also their version.
- */
+/** Installs each program that this machine can install. The rate limiters also get their `version`. */
 export function installPeers() {
-  const inDebian = downloadPrograms({
+  const debianProblem = downloadPrograms({
     h2load: "nghttp2-client",
     "redis-benchmark": "redis-tools",
     protoc: "protobuf-compiler",
   });
-  const crab = inDebian ?? buildCargoProgram(THROTTLECRAB);
+  // The build of throttlecrab needs protoc.
+  const throttlecrabProblem = debianProblem ?? buildCargoProgram(THROTTLECRAB);
+  const throttlecrab = toResult(
+    throttlecrabProblem,
+    join(cargoDirectory(THROTTLECRAB), "throttlecrab-server"),
+  );
+
   return {
-    h2load: found(inDebian, DEBIAN_BIN, "h2load"),
-    "redis-benchmark": found(inDebian, DEBIAN_BIN, "redis-benchmark"),
-    ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
-    throttlecrab: {
-      ...found(crab, cargoDirectory(THROTTLECRAB), "throttlecrab-server"),
-      version: THROTTLECRAB.split("@")[1],
-    },
-    gubernator: {
-      ...found(buildGoProgram(GUBERNATOR), goDirectory(GUBERNATOR), "gubernator"),
-      version: GUBERNATOR.split("@v")[1],
-    },
+    h2load: toResult(debianProblem, join(DEBIAN_BIN, "h2load")),
+    "redis-benchmark": toResult(debianProblem, join(DEBIAN_BIN, "redis-benchmark")),
+    ghz: installGoProgram(GHZ, "ghz"),
+    throttlecrab: { ...throttlecrab, version: versionOf(THROTTLECRAB) },
+    gubernator: { ...installGoProgram(GUBERNATOR, "gubernator"), version: versionOf(GUBERNATOR) },
   };
 }
 
-/** Returns the path of the bundler, or the reason why it is missing. */
 export function installEsbuild() {
-  const { problem, directory } = installNpmPackage(ESBUILD);
-  return found(problem, join(directory, ".bin"), "esbuild");
+  return installNpmPackage(ESBUILD, ".bin/esbuild");
 }
 
-/** Returns the path and the version of Bottleneck's package, or the reason why it is missing. */
 export function installBottleneck() {
-  const { problem, directory } = installNpmPackage(BOTTLENECK);
-  return { ...found(problem, directory, "bottleneck"), version: BOTTLENECK.split("@")[1] };
+  return { ...installNpmPackage(BOTTLENECK, "bottleneck"), version: versionOf(BOTTLENECK) };
 }
 
-/** Installs a package outside the workspaces. Returns its node_modules, and the reason if that failed. */
-function installNpmPackage(name) {
-  const prefix = cacheDirectory("npm", name);
+function installGoProgram(specifier, program) {
+  const problem = buildGoProgram(specifier);
+  return toResult(problem, join(goDirectory(specifier), program));
+}
+
+/** Installs a package outside the workspaces. The result has the path of `entry` in its node_modules. */
+function installNpmPackage(specifier, entry) {
+  const prefix = cacheDirectory("npm", specifier);
   const directory = join(prefix, "node_modules");
-  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, name];
-  const problem = installOnce({ directory, name, command, remedy: "https://nodejs.org" });
-  return { problem, directory };
+  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, specifier];
+  const problem = installOnce({
+    directory,
+    name: specifier,
+    command,
+    remedy: "https://nodejs.org",
+  });
+  return toResult(problem, join(directory, entry));
 }
 
-function found(problem, directory, program) {
-  return problem === undefined ? { path: join(directory, program) } : { problem };
-}
+const toResult = (problem, path) => (problem === undefined ? { path } : { problem });
+
+/** Returns "1.2.3" for "tool@1.2.3" and for "tool@v1.2.3". */
+const versionOf = (specifier) => specifier.split(/@v?/)[1];

@@ -21,16 +21,7 @@ export function pythonDirectory(name) {
  */
 export function installPythonPackage(name, python = {}) {
   const { program = "python3", directory = pythonDirectory(name) } = python;
-  const command = [
-    program,
-    "-m",
-    "pip",
-    "install",
-    "--quiet",
-    "--no-compile",
-    "--target",
-    directory,
-  ];
-  command.push(...name.split(" "));
+  const options = ["--quiet", "--no-compile", "--target", directory];
+  const command = [program, "-m", "pip", "install", ...options, ...name.split(" ")];
   return installOnce({ directory, name, command, remedy: "https://www.python.org/downloads" });
 }

@@ -1,7 +1,8 @@
 // Finds a redis-server for tests and benchmarks. Downloads one on Debian and its derivatives if it is missing.
 
 import { join } from "node:path";
-import { DEBIAN_BIN, downloadPrograms, findOnPath } from "./debian-programs.mjs";
+import { DEBIAN_BIN, downloadPrograms } from "./debian-programs.mjs";
+import { findOnPath } from "./find-on-path.mjs";
 
 /** Some tests run without Redis, so their message offers that too. */
 const TESTS = "The tests";
@@ -15,17 +16,21 @@ export function findRedisServer() {
   return problem === undefined ? { path: join(DEBIAN_BIN, "redis-server") } : { problem };
 }
 
-/** Returns the path of a redis-server for `what`, or undefined after printing the remedy on standard error. */
-export function ensureRedisServer(what = TESTS) {
+/** Returns the path of a redis-server, or prints the remedy and ends the process. `user` begins that message. */
+export function ensureRedisServer(user = TESTS) {
   const { path, problem } = findRedisServer();
   if (path !== undefined) return path;
+
+  const alternative =
+    user === TESTS
+      ? ", or leave the\ntests that need it out with TIDEGATE_TEST_WITHOUT_REDIS=1"
+      : "";
   console.error(
     [
-      `${what} need redis-server, which is not on the PATH, and it could not be fetched: ${problem}.`,
+      `${user} need redis-server, which is not on the PATH, and it could not be fetched: ${problem}.`,
       "Install it (Debian, Ubuntu: apt-get install redis-server; Fedora: dnf install valkey; Alpine: apk add redis;",
-      `macOS: brew install redis), or set TIDEGATE_REDIS_SERVER to its path${what === TESTS ? ", or leave the" : "."}`,
-      ...(what === TESTS ? ["tests that need it out with TIDEGATE_TEST_WITHOUT_REDIS=1."] : []),
+      `macOS: brew install redis), or set TIDEGATE_REDIS_SERVER to its path${alternative}.`,
     ].join("\n"),
   );
-  return undefined;
+  process.exit(1);
 }

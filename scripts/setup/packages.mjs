@@ -6,9 +6,10 @@
 
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { acquireMutex, readIfPresent } from "./mutex.mjs";
 
 /** The directory of the repository. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -19,7 +20,6 @@ const STAMP = join(MODULES, ".installed");
 const UNFINISHED = "unfinished";
 /** Holds the id of the process that installs, so that two terminals take turns. */
 const MUTEX = join(MODULES, ".installing");
-const POLL_MS = 200;
 
 const INSTALL = [
   "install",
@@ -30,7 +30,7 @@ const INSTALL = [
   "--loglevel=error",
 ];
 
-/** The options of npm for each scope. The frameworks are optional peers of the library, and the service needs none. */
+/** A scope is a set of packages. The frameworks are optional peers of the library, and the service needs none. */
 const SCOPES = {
   service: ["--omit=dev", "--omit=peer", "--omit=optional"],
   all: ["--include=dev"],
@@ -55,7 +55,7 @@ export function installApart(directory) {
 function ensure(scope) {
   if (isInstalled(scope)) return;
 
-  takeMutex();
+  acquireMutex(MUTEX);
   // Another terminal may have installed the packages meanwhile.
   const hasSucceeded = isInstalled(scope) || install(scope);
   rmSync(MUTEX);
@@ -73,7 +73,8 @@ function stampOf(scope) {
 
 function install(wanted) {
   // npm removes the packages that it omits, so a clone that has the tools must ask for them again.
-  const scope = existsSync(join(MODULES, "@biomejs/biome")) ? "all" : wanted;
+  const hasTools = existsSync(join(MODULES, "@biomejs/biome"));
+  const scope = hasTools ? "all" : wanted;
   if (readIfPresent(STAMP) === UNFINISHED) removePackages();
 
   console.error(`Installing ${scope === "all" ? "all packages" : "the service"} with npm ...`);
@@ -85,7 +86,8 @@ function install(wanted) {
   }
 
   // Unless it was killed, npm has undone its own changes.
-  if (status !== null) rmSync(STAMP);
+  const wasKilled = status === null;
+  if (!wasKilled) rmSync(STAMP);
   if (error) console.error(error.message);
   console.error(
     "The packages could not be installed. Check the registry with `npm ping`, and try again.",
@@ -114,60 +116,7 @@ function runNpm(args, cwd = root) {
   return spawnSync("npm", args, { ...options, shell: process.platform === "win32" });
 }
 
-function takeMutex() {
-  mkdirSync(MODULES, { recursive: true });
-  let hasWaited = false;
-
-  while (!createMutex()) {
-    const holder = Number(readIfPresent(MUTEX));
-    if (holder > 0 && !isRunning(holder)) {
-      rmSync(MUTEX, { force: true });
-      continue;
-    }
-
-    if (!hasWaited) {
-      console.error(
-        `Waiting for the install in another terminal. If there is none, delete ${MUTEX}.`,
-      );
-      hasWaited = true;
-    }
-    sleep(POLL_MS);
-  }
-}
-
-function createMutex() {
-  try {
-    writeFileSync(MUTEX, String(process.pid), { flag: "wx" });
-    return true;
-  } catch (error) {
-    if (error.code === "EEXIST") return false;
-    throw error;
-  }
-}
-
-function isRunning(pid) {
-  try {
-    // In a container, a killed install may have had the same id as this process.
-    return pid !== process.pid && process.kill(pid, 0);
-  } catch (error) {
-    return error.code === "EPERM";
-  }
-}
-
-function sleep(ms) {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-}
-
 /** Returns the entries of package-lock.json by path. */
 export function readLock() {
   return JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")).packages;
-}
-
-function readIfPresent(file) {
-  try {
-    return readFileSync(file, "utf8");
-  } catch (error) {
-    if (error.code === "ENOENT") return undefined;
-    throw error;
-  }
 }

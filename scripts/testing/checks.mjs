@@ -9,23 +9,26 @@ import { runNode } from "./run-node.mjs";
 /** More paths than this may not fit on a command line. */
 const MAX_PATHS = 300;
 
-const types = (project) => ({
+const typeCheck = (project) => ({
   title: `Types (${project})`,
   program: "typescript/bin/tsc",
-  // Each thread would check the shared types again.
+  // With several threads, each would check the shared types again.
   args: ["-p", project, "--singleThreaded"],
 });
-const biome = (paths) => ({
+
+const biomeCheck = (paths) => ({
   title: "Lint and format (biome)",
   program: "@biomejs/biome/bin/biome",
   args: ["check", "--no-errors-on-unmatched", ...paths],
 });
+
 const LUA_FORMAT = {
   title: "Format of Lua (StyLua)",
   program: "@johnnymorganz/stylua-bin/run.js",
   args: ["--check", "packages/tidegate/src", "packages/control/src", "packages/server/src"],
 };
-const TYPES = [types("tsconfig.json"), types("packages/server/dashboard/tsconfig.json")];
+
+const TYPES = [typeCheck("tsconfig.json"), typeCheck("packages/server/dashboard/tsconfig.json")];
 const IMPORTS = {
   title: "Imports (dependency-cruiser)",
   program: "dependency-cruiser/bin/dependency-cruiser.mjs",
@@ -34,17 +37,19 @@ const IMPORTS = {
 const UNUSED = { title: "Unused code (knip)", program: "knip/bin/knip.js", args: [] };
 
 export function checkAll() {
-  return runChecks([...TYPES, biome(["."]), LUA_FORMAT, IMPORTS, UNUSED]);
+  return runChecks([...TYPES, biomeCheck(["."]), LUA_FORMAT, IMPORTS, UNUSED]);
 }
 
 /** Checks the types, which are incremental, and lints the changed files. */
 export function checkChanges() {
   const changed = findChangedFiles().filter((path) => existsSync(join(root, path)));
   if (changed.length === 0) return runChecks(TYPES);
+
   const needsAll = changed.includes("biome.json") || changed.length > MAX_PATHS;
-  return runChecks([...TYPES, biome(needsAll ? ["."] : changed), LUA_FORMAT]);
+  return runChecks([...TYPES, biomeCheck(needsAll ? ["."] : changed), LUA_FORMAT]);
 }
 
+/** Runs all of them, also after a failure. Each `program` is a path in node_modules. */
 async function runChecks(checks) {
   const codes = [];
   for (const { title, program, args } of checks) {

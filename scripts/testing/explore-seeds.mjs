@@ -8,7 +8,7 @@ import { findRandomTests } from "./random-tests.mjs";
 import { fromRoot, runVitest } from "./run-vitest.mjs";
 
 const ALL_TESTS = ["test/!(outside)/**/*.test.ts", "packages/*/test/**/*.test.ts"];
-/** These files share a seed. A larger group would go on for longer after the time is over. */
+/** The files of one run share a seed. A larger group would go on for longer after the time is over. */
 const FILES_PER_RUN = 6;
 const RUN_TIMEOUT_MS = 20 * 60_000;
 const RESULTS = cacheDirectory(`explore-${process.pid}.json`);
@@ -26,7 +26,7 @@ const failures = [];
 const ranAtFullSize = new Set();
 for (const { paths, full } of drawRuns()) {
   if (performance.now() > minutes * 60_000) break;
-  failures.push(...(await run(paths, full)));
+  failures.push(...(await runWithNewSeed(paths, full)));
   if (full) for (const path of paths) ranAtFullSize.add(path);
 }
 
@@ -34,20 +34,28 @@ console.log(`${ranAtFullSize.size} of the ${files.length} files ran at their ful
 for (const failure of failures) printFailure(failure);
 process.exit(failures.length === 0 ? 0 : 1);
 
-/** Each file runs at its small size first, so that a short time reaches all. Full rounds follow, in a random order. */
+/** Each file runs at its small size first, so that a short time reaches all. Rounds at full size follow without end. */
 function* drawRuns() {
-  for (let full = false; ; full = true) {
-    const left = [...files];
-    while (left.length > 0) {
-      const length = Math.min(left.length, FILES_PER_RUN);
-      const paths = Array.from({ length }, () => left.splice(randomInt(left.length), 1)[0]);
-      yield { paths, full };
+  for (const paths of drawGroups()) yield { paths, full: false };
+  while (true) {
+    for (const paths of drawGroups()) yield { paths, full: true };
+  }
+}
+
+/** Divides all files into groups, in a random order. */
+function* drawGroups() {
+  const remaining = [...files];
+  while (remaining.length > 0) {
+    const group = [];
+    while (group.length < FILES_PER_RUN && remaining.length > 0) {
+      group.push(...remaining.splice(randomInt(remaining.length), 1));
     }
+    yield group;
   }
 }
 
 /** Resolves with the failures, in the form of test/fixtures/failed-seeds.json. */
-async function run(paths, full) {
+async function runWithNewSeed(paths, full) {
   const seed = randomInt(2, 1e9);
   const size = full ? { TIDEGATE_TEST_LONG: "1", TIDEGATE_TEST_RELEASE: "1" } : {};
   const reporters = ["--reporter=./scripts/testing/reporter.mjs", "--reporter=json"];
@@ -55,18 +63,24 @@ async function run(paths, full) {
   const env = { ...process.env, ...size };
   const code = await runVitest({ paths, options, seed: String(seed) }, env, RUN_TIMEOUT_MS);
 
-  // If Vitest was killed, it has written no results.
-  const { testResults = [] } = existsSync(RESULTS) ? JSON.parse(readFileSync(RESULTS, "utf8")) : {};
+  const failed = readFailedTests().map(({ file, test }) => ({ file, test, seed, full }));
   rmSync(RESULTS, { force: true });
-  const failed = testResults.flatMap(({ name, assertionResults }) =>
-    assertionResults
-      .filter(({ status }) => status === "failed")
-      .map(({ title }) => ({ file: fromRoot(name), test: title, seed, full })),
-  );
 
   // A crash or an unhandled rejection belongs to no test.
   if (code !== 0 && failed.length === 0) return [{ file: paths.join(" "), seed, full }];
   return failed;
+}
+
+function readFailedTests() {
+  // If Vitest was killed, it has written no results.
+  if (!existsSync(RESULTS)) return [];
+
+  const { testResults = [] } = JSON.parse(readFileSync(RESULTS, "utf8"));
+  return testResults.flatMap(({ name, assertionResults }) =>
+    assertionResults
+      .filter(({ status }) => status === "failed")
+      .map(({ title }) => ({ file: fromRoot(name), test: title })),
+  );
 }
 
 function printFailure(failure) {

@@ -1,4 +1,5 @@
-// Chooses the tests of other programs for a change. A name is the beginning of a path in test/outside.
+// Chooses the tests in test/outside that a change concerns. They run other programs, so all of them would take too
+// long. The tables name tests by a prefix of their path in that folder.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
@@ -6,7 +7,7 @@ import { root } from "../setup/packages.mjs";
 
 const OUTSIDE = "test/outside/";
 
-/** These run for each change, also for an unknown one. */
+/** These run for every change. */
 export const ALWAYS = [
   "project/install",
   "stores/",
@@ -15,7 +16,7 @@ export const ALWAYS = [
   "proxies/envoy-rate-limit",
 ];
 
-/** Further tests, by the beginning of a changed path. */
+/** Further tests, by a prefix of the changed path. */
 export const BY_CHANGE = {
   ".github/": ["project/release"],
   "clients/": ["clients/", "hosts/", "coming-from/"],
@@ -52,14 +53,17 @@ export const BY_CHANGE = {
   "site/": ["project/site"],
 };
 
-/** Returns the test files for these changed paths. Also chooses the tests of a changed page, and changed tests. */
+/** Returns the test files for these changed paths. */
 export function chooseOutsideTests(changed) {
-  const names = [...ALWAYS, ...changed.flatMap(namesFor)];
-  const pages = changed.filter((path) => path.endsWith(".md") && existsSync(join(root, path)));
+  const prefixes = [...ALWAYS, ...changed.flatMap(testPrefixesFor)];
+  const changedPages = changed.filter(
+    (path) => path.endsWith(".md") && existsSync(join(root, path)),
+  );
+
   return findOutsideTests().filter(
     (file) =>
-      names.some((name) => file.startsWith(OUTSIDE + name)) ||
-      pages.some((page) => read(page).includes(`test=${file}`) || read(file).includes(page)),
+      prefixes.some((prefix) => file.startsWith(OUTSIDE + prefix)) ||
+      changedPages.some((page) => testsPage(file, page)),
   );
 }
 
@@ -71,14 +75,22 @@ export function findOutsideTests(folder = OUTSIDE) {
   });
 }
 
-function namesFor(path) {
-  if (!path.startsWith(OUTSIDE))
-    return Object.entries(BY_CHANGE).flatMap(([start, names]) =>
-      path.startsWith(start) ? names : [],
-    );
-  const name = posix.relative(OUTSIDE, path);
-  // A helper stands for the tests of its folder.
-  return name.endsWith(".test.ts") ? name : name.slice(0, name.indexOf("/") + 1);
+function testPrefixesFor(changedPath) {
+  if (changedPath.startsWith(OUTSIDE)) {
+    const name = posix.relative(OUTSIDE, changedPath);
+    if (name.endsWith(".test.ts")) return [name];
+    // A helper concerns the tests of its folder. At the top, the prefix is empty and selects all.
+    return [name.slice(0, name.indexOf("/") + 1)];
+  }
+
+  return Object.entries(BY_CHANGE)
+    .filter(([pathPrefix]) => changedPath.startsWith(pathPrefix))
+    .flatMap(([, testPrefixes]) => testPrefixes);
+}
+
+/** Whether a code block of the page names the test file, or the test file names the page. */
+function testsPage(file, page) {
+  return read(page).includes(`test=${file}`) || read(file).includes(page);
 }
 
 const read = (path) => readFileSync(join(root, path), "utf8");

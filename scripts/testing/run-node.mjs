@@ -1,4 +1,4 @@
-// Runs a step of the tests on the pinned Node, and leaves no process of it behind.
+// Runs a step, such as Vitest or the type checker, on the pinned Node, and leaves no process of it behind.
 
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
@@ -31,13 +31,13 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
     detached: process.platform !== "win32",
   });
 
-  let received;
+  let receivedSignal;
   const stop = (signal) => {
     signalGroup(child, signal);
     if (!isLauncher) setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS).unref();
   };
   const onSignal = (signal) => {
-    received = signal;
+    receivedSignal = signal;
     stop(signal);
   };
   const onTimeout = () => {
@@ -49,7 +49,7 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
 
   for (const signal of SIGNALS) process.on(signal, onSignal);
   const stopWatching = whenOrphaned(() => onSignal("SIGTERM"));
-  const deadline = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
+  const timeout = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
 
   const code = await new Promise((resolve, reject) =>
     child.on("exit", resolve).on("error", reject),
@@ -58,21 +58,21 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
   await endGroup(child);
   for (const signal of SIGNALS) process.off(signal, onSignal);
   stopWatching();
-  clearTimeout(deadline);
+  clearTimeout(timeout);
 
-  if (received !== undefined) process.exit(128 + constants.signals[received]);
+  if (receivedSignal !== undefined) process.exit(128 + constants.signals[receivedSignal]);
   return code ?? 1;
 }
 
 /** Ends the processes that a step has left. They get a moment to stop their servers, which may be in other groups. */
 async function endGroup(child) {
   const deadline = performance.now() + GRACE_MS;
-  let isLeft = signalGroup(child, "SIGTERM");
-  while (isLeft && performance.now() < deadline) {
+  let hasProcesses = signalGroup(child, "SIGTERM");
+  while (hasProcesses && performance.now() < deadline) {
     await sleep(POLL_MS);
-    isLeft = signalGroup(child, 0);
+    hasProcesses = signalGroup(child, 0);
   }
-  if (isLeft) signalGroup(child, "SIGKILL");
+  if (hasProcesses) signalGroup(child, "SIGKILL");
 }
 
 /** Returns whether a process has received the signal. The signal 0 only tests that. */

@@ -9,10 +9,10 @@ import { runNode } from "./run-node.mjs";
 const VITEST = join(root, "node_modules", "vitest", "vitest.mjs");
 const REPORTER = join(root, "scripts", "testing", "reporter.mjs");
 /** Vitest's own timeouts cannot interrupt an endless loop. */
-const TIMEOUT_MS = (process.env.TIDEGATE_TEST_RELEASE === "1" ? 150 : 90) * 60_000;
+const TIMEOUT_MINUTES = process.env.TIDEGATE_TEST_RELEASE === "1" ? 150 : 90;
 
 /** The value of these options may look like a path. */
-const WITH_VALUE = [
+const OPTIONS_WITH_VALUE = [
   "-t",
   "--testNamePattern",
   "--exclude",
@@ -35,14 +35,15 @@ export function readArguments(given) {
   while (rest.length > 0) {
     const argument = rest.shift();
     if (argument === "--seed") result.seed = readSeed(rest.shift());
-    else if (WITH_VALUE.includes(argument)) result.options.push(argument, rest.shift() ?? "");
+    else if (OPTIONS_WITH_VALUE.includes(argument))
+      result.options.push(argument, rest.shift() ?? "");
     else if (existsSync(argument)) result.paths.push(fromRoot(argument));
     else result.options.push(argument);
   }
   return result;
 }
 
-/** npm starts the script of a package in its folder. */
+/** Returns a path relative to the repository. It may be given relative to a package, since npm starts scripts there. */
 export function fromRoot(path) {
   return relative(root, resolve(path)).replaceAll(sep, "/");
 }
@@ -54,32 +55,41 @@ function readSeed(text = "") {
 }
 
 /** Runs the tests, and resolves with the exit code. See readArguments(). */
-export async function runVitest({ paths, options, seed }, env, timeoutMs = TIMEOUT_MS) {
-  const has = (prefix) => options.some((option) => option.startsWith(prefix));
-  const isInteractive = has("--watch") || has("--inspect");
-  const args = [VITEST, has("--watch") ? "watch" : "run", ...paths, ...options];
+export async function runVitest(
+  { paths, options, seed },
+  env,
+  timeoutMs = TIMEOUT_MINUTES * 60_000,
+) {
+  const hasOption = (prefix) => options.some((option) => option.startsWith(prefix));
+  const args = [VITEST, hasOption("--watch") ? "watch" : "run", ...paths, ...options];
   if (env.TIDEGATE_TEST_LONG !== "1") args.push("--tags-filter=!long");
   if (env.TIDEGATE_TEST_RELEASE !== "1") args.push("--tags-filter=!release");
-  if (!has("--reporter")) args.push(`--reporter=${REPORTER}`);
+  if (!hasOption("--reporter")) args.push(`--reporter=${REPORTER}`);
 
-  // All temporary files of the run go into one folder, so that a killed test leaves none behind.
+  const isInteractive = hasOption("--watch") || hasOption("--inspect");
+  return withTemporaryFolder((folder) => {
+    const variables = {
+      ...env,
+      TMPDIR: folder,
+      TEMP: folder,
+      TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED,
+    };
+    return runNode(args, variables, { timeoutMs: isInteractive ? undefined : timeoutMs });
+  });
+}
+
+/** All temporary files of a run go into one folder, so that a killed test leaves none behind. */
+async function withTemporaryFolder(run) {
   const folder = mkdtempSync(join(tmpdir(), "tidegate-"));
   // Under root, PostgreSQL runs as another user.
   chmodSync(folder, 0o1777);
   const removeFolder = () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+
+  // After a signal, runNode() exits instead of returning.
   process.on("exit", removeFolder);
-
-  const variables = {
-    ...env,
-    TMPDIR: folder,
-    TEMP: folder,
-    TIDEGATE_TEST_SEED: seed ?? env.TIDEGATE_TEST_SEED,
-  };
-  const code = await runNode(args, variables, {
-    timeoutMs: isInteractive ? undefined : timeoutMs,
-  });
-
+  const result = await run(folder);
   process.off("exit", removeFolder);
+
   removeFolder();
-  return code;
+  return result;
 }

@@ -9,7 +9,6 @@ import { runSource } from "../setup/run-source.mjs";
 export function runWithRedis(program, what) {
   ensurePackages();
   const server = ensureRedisServer(what);
-  if (server === undefined) process.exit(1);
   process.chdir(root);
   runSource(program, { TIDEGATE_REDIS_SERVER: server });
 }

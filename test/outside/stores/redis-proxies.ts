@@ -76,7 +76,7 @@ export function twemproxy(ports: readonly number[], keepsTags: boolean): Program
   };
 }
 
-/** @param name a package with its version, as scripts/test-outside.mjs installs it in `bin`. */
+/** @param name a package with its version, as scripts/programs/test-programs.mjs installs it in `bin`. */
 export function server(name: string, bin: string): Program {
   const program = name.split("=")[0]!;
   const own = program === "kvrocks" ? ["--lua-strict-key-accessing", "yes"] : ["--save", ""];

@@ -15,7 +15,8 @@ const load = (name: string) => import(new URL(name, scripts).href);
 const { serviceEntries } = await load("packing/service-packages.mjs");
 const { isNewEnough } = await load("setup/pinned-node.mjs");
 const { readArguments } = await load("testing/run-vitest.mjs");
-const { downloadPrograms, findOnPath } = await load("programs/debian-programs.mjs");
+const { downloadPrograms } = await load("programs/debian-programs.mjs");
+const { findOnPath } = await load("programs/find-on-path.mjs");
 
 const temporary = temporaryFolder("scripts");
 
