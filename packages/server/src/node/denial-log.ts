@@ -9,6 +9,7 @@ import { messageOf } from "tidegate/internal/platform";
 import { inSlices, mapSteps, type Timers, within, withoutOverlap } from "tidegate-control/base";
 import { printable } from "../base/words.ts";
 import type { DeniedRequest } from "./denial-ids.ts";
+import { DenialSample, type SampleEntry } from "./denial-sample.ts";
 
 interface DenialLogOptions {
   readonly file: string;
@@ -22,102 +23,79 @@ interface DenialLogOptions {
   readonly append?: (text: string) => Promise<void>;
 }
 
-/** Denials that an Envoy has decided by its quota. */
-type QuotaDenials = Pick<DeniedRequest, "at" | "policy" | "key"> & { readonly count: number };
-
-interface SampledLine {
-  denial: DeniedRequest | QuotaDenials;
-  /** The id that the client has received. */
-  id?: string;
-}
-
+const WRITE_EVERY_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 1_000;
+/** The wait before we write to a full pipe again. */
 const FULL_PIPE_MS = 20;
+const STDOUT = 1;
 /** Without O_NONBLOCK, a named pipe that has no reader would block a thread, and so the exit. */
 const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 
 export class DenialLog {
   readonly #options: DenialLogOptions;
-  readonly #stop: () => void;
-  /** In the order of time. */
-  readonly #sample = new Set<SampledLine>();
-  readonly #byKey = new Map<string, SampledLine[]>();
-  /** The list of a key, once for each of its lines but the first. These lines give way to new keys. */
-  #repeats: SampledLine[][] = [];
-  #skipped = 0;
-  /** A full disk may have cut the last line. */
-  #isCut = false;
+  readonly #stopTimer: () => void;
   readonly #flush = withoutOverlap(() => this.#writeSample());
+  #sample: DenialSample;
+  /** A full disk may have cut the last line. The next write then begins with a line break. */
+  #isLastLineCut = false;
 
   constructor(options: DenialLogOptions) {
     this.#options = options;
-    this.#stop = options.timers.every(1_000, this.#flush);
-    // Reports a wrong path before the first denial.
+    this.#sample = new DenialSample(options.perSecond);
+    this.#stopTimer = options.timers.every(WRITE_EVERY_MS, this.#flush);
+
+    // An empty write reports a wrong path before the first denial.
     this.#append("");
   }
 
   add(decision: Decision, cost: Cost): void {
-    const lines = this.#makeRoom(decision, 1);
-    if (lines !== undefined) this.#keep(lines, this.#options.describe(decision, cost));
+    const { policy, key } = decision;
+    if (this.#sample.makeRoom(policy, key)) {
+      this.#sample.add(policy, key, this.#options.describe(decision, cost));
+    } else {
+      this.#sample.skip(1);
+    }
   }
 
+  /** Adds denials that an Envoy has decided by its quota. */
   addQuota(policy: string, key: string, count: number): void {
-    const lines = this.#makeRoom({ policy, key }, count);
-    if (lines !== undefined)
-      this.#keep(lines, { at: this.#options.timers.timestamp(), policy, key, count });
+    if (this.#sample.makeRoom(policy, key)) {
+      this.#sample.add(policy, key, { at: this.#options.timers.timestamp(), policy, key, count });
+    } else {
+      this.#sample.skip(count);
+    }
   }
 
-  /** Gives the last line of a key that has no id the denial and the id that a client receives. */
+  /** Call it when a client receives the id of a denial, so that the log shows the same id. */
   identified(denial: DeniedRequest, id: string): void {
-    const lines = this.#byKey.get(`${denial.policy} ${denial.key}`);
-    const line = lines?.findLast((line) => line.id === undefined && !("count" in line.denial));
-    if (line !== undefined) Object.assign(line, { denial, id });
+    this.#sample.setId(denial, id);
   }
 
   async close(): Promise<void> {
-    this.#stop();
+    this.#stopTimer();
     // The first call may only join a write in flight.
     await within(CLOSE_TIMEOUT_MS, this.#options.timers, this.#flush().then(this.#flush));
   }
 
-  /** Returns the lines of a key, or undefined if its denial is skipped. */
-  #makeRoom({ policy, key }: Pick<Decision, "policy" | "key">, count: number) {
-    const name = `${policy} ${key}`;
-    const lines = this.#byKey.get(name);
-    if (this.#sample.size >= this.#options.perSecond) {
-      const evicted = lines === undefined ? this.#repeats.pop()?.pop() : undefined;
-      this.#skipped += evicted === undefined ? count : countOf(evicted);
-      if (evicted === undefined) return undefined;
-      this.#sample.delete(evicted);
-    }
-    return lines ?? this.#byKey.set(name, []).get(name);
-  }
-
-  #keep(lines: SampledLine[], denial: SampledLine["denial"]): void {
-    const line = { denial };
-    if (lines.push(line) > 1) this.#repeats.push(lines);
-    this.#sample.add(line);
-  }
-
   async #writeSample(): Promise<void> {
-    const { timers } = this.#options;
-    const sample = [...this.#sample];
-    const skipped = this.#skipped;
-    if (sample.length + skipped === 0) return;
-    this.#sample.clear();
-    this.#byKey.clear();
-    this.#repeats = [];
-    this.#skipped = 0;
-    const steps = mapSteps(sample, (line) => printable(JSON.stringify(this.#buildFields(line))));
+    const { timers, perSecond } = this.#options;
+    const sample = this.#sample;
+    const { entries, skipped } = sample;
+    if (entries.length === 0 && skipped === 0) return;
+    this.#sample = new DenialSample(perSecond);
+
+    const steps = mapSteps(entries, (entry) => printable(JSON.stringify(this.#buildFields(entry))));
     const lines = await inSlices(steps, timers);
     if (skipped > 0) lines.push(JSON.stringify({ time: timers.timestamp(), skipped }));
-    if (!(await this.#append(`${lines.join("\n")}\n`)))
-      this.#skipped += sample.reduce((sum, line) => sum + countOf(line), skipped);
+
+    const isWritten = await this.#append(`${lines.join("\n")}\n`);
+    if (!isWritten) this.#sample.skip(sample.total);
   }
 
-  #buildFields({ denial, id }: SampledLine): object {
+  #buildFields({ denial, id }: SampleEntry): object {
     const { at: time, policy, key } = denial;
     if ("count" in denial) return { time, policy, key, source: "quota", count: denial.count };
+
     const { limitName, limit, cost, source, node } = denial;
     id ??= this.#options.idOf(denial);
     return { time, policy, key, limitName, limit, cost, source, node, id };
@@ -126,30 +104,29 @@ export class DenialLog {
   /** Resolves to whether the text is written. */
   async #append(lines: string): Promise<boolean> {
     const { file, timers, report, append } = this.#options;
-    const text = this.#isCut ? `\n${lines}` : lines;
+    const text = this.#isLastLineCut ? `\n${lines}` : lines;
     try {
       if (append !== undefined) await append(text);
       else if (file === "stdout") await writeStdout(Buffer.from(text), timers);
       // Opened for each write, so that a rotation needs no signal.
       else await appendFile(file, text, { flag: APPEND, mode: 0o640 });
-      this.#isCut = false;
+
+      this.#isLastLineCut = false;
       report([]);
       return true;
     } catch (error) {
-      this.#isCut ||= (error as NodeJS.ErrnoException).syscall === "write";
+      this.#isLastLineCut ||= (error as NodeJS.ErrnoException).syscall === "write";
       report([`cannot write log.denials.file: ${messageOf(error)}`]);
       return false;
     }
   }
 }
 
-const countOf = ({ denial }: SampledLine) => ("count" in denial ? denial.count : 1);
-
 /** process.stdout would block the event loop for a file or a terminal, and delay the exit for a full pipe. */
 async function writeStdout(bytes: Buffer, timers: Timers): Promise<void> {
   for (let written = 0; written < bytes.length; ) {
     try {
-      written += (await promisify(write)(1, bytes.subarray(written))).bytesWritten;
+      written += (await promisify(write)(STDOUT, bytes.subarray(written))).bytesWritten;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EAGAIN") throw error;
       await new Promise<void>((resolve) => timers.after(FULL_PIPE_MS, resolve));

@@ -35,14 +35,18 @@ export function openDenials(
   });
   const idOf = (denial: DeniedRequest) => writeDenialId(control.changes.log.secret, denial);
   const report = (problems: readonly string[]) => control.problems.set("denials", problems);
+
   const { denials } = configuration.log;
   const file = denials?.file;
-  if (denials && !file)
+  if (denials && !file) {
     report(["log.denials has no effect: set log.denials.file to a path or to stdout"]);
+  }
+
   const log = file
     ? new DenialLog({ ...denials, file, timers, report, describe, idOf })
     : undefined;
   telemetry.denialLog = log;
+
   return {
     idOf(decision: Decision, { cost = 1, plan }: CheckRequest): string {
       const denial = describe(decision, cost, plan);

@@ -1,4 +1,4 @@
-// Adds the rows of each policy's `overridesFile` to its overrides.
+// Reads the `overridesFile` of a policy: a CSV file whose rows give keys their plans.
 
 import { readFileSync, statSync } from "node:fs";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
@@ -19,58 +19,80 @@ export function appendOverrideRows(
   loading: Loading,
 ): OverrideOptions[] {
   const all = [...overrides];
-  const bytes = read(file, name, loading);
+  const bytes = readFile(file, name, loading);
   if (bytes === undefined) return all;
-  const indexes = new Map(all.map(({ key }, index) => [canonicalKey(key), index]));
+
+  // Messages name a row by its line, so the load gets the list of lines before we fill it.
   const lines: number[] = [];
   loading.rows.set(name, { file, lines, start: all.length });
-  const names = Object.keys(plans);
-  const expected = `a plan of the policy ${name}`;
-  const hasPlans = !loading.isWrong(["policies", name, "plans"]);
-  let count = 0;
-  const add = (message: string, line: number) => {
-    if (++count <= MAX_PROBLEMS)
-      loading.problems.push({ message, position: { file, line, column: 1 } });
-  };
-  const end = readCsvRows(bytes, (row, line) => {
-    const before = count;
-    const report: ReportProblem = (problem) => add(describeProblem(problem), line);
-    parsePart(overrideEntries.key, row.key, report, ["key"]);
-    if (row.until) parsePart(overrideEntries.until, row.until, report, ["until"]);
-    if (hasPlans && !Object.hasOwn(plans, row.plan)) {
-      const remedy =
-        row.plan === ""
-          ? "delete the row of a key without a plan"
-          : (didYouMean(row.plan, names) ?? "add it to `plans`");
-      report({ path: ["plan"], expected, got: show(row.plan), remedy });
+  const indexByKey = new Map(all.map(({ key }, index) => [canonicalKey(key), index]));
+
+  // If the plans are wrong, that is reported already. No row can then be checked against them, or be used.
+  const arePlansValid = !loading.isWrong(["policies", name, "plans"]);
+
+  let problemCount = 0;
+  function report(message: string, line: number): void {
+    problemCount += 1;
+    if (problemCount > MAX_PROBLEMS) return;
+    loading.problems.push({ message, position: { file, line, column: 1 } });
+  }
+
+  const syntaxError = readCsvRows(bytes, (row, line) => {
+    const problems = findFieldProblems(row);
+    if (arePlansValid && !Object.hasOwn(plans, row.plan)) {
+      problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
     }
-    if (count > before || !hasPlans) return;
-    const first = indexes.get(canonicalKey(row.key));
-    if (first !== undefined)
-      return add(
-        `key ${show(row.key)} is written twice, first as ${loading.nameOverride(name, first)}`,
-        line,
-      );
-    indexes.set(canonicalKey(row.key), all.length);
+    for (const problem of problems) report(problem, line);
+    if (problems.length > 0 || !arePlansValid) return;
+
+    const key = canonicalKey(row.key);
+    const earlier = indexByKey.get(key);
+    if (earlier !== undefined) {
+      report(`key ${show(row.key)} is written twice, first as ${loading.nameOverride(name, earlier)}`, line);
+      return;
+    }
+
+    indexByKey.set(key, all.length);
     all.push(row);
     lines.push(line);
   });
-  if (end !== undefined) add(end.message, end.line);
-  if (count > MAX_PROBLEMS)
-    loading.problems.push({
-      message: `${file} has ${count} problems; the first ${MAX_PROBLEMS} are listed`,
-    });
+
+  if (syntaxError !== undefined) report(syntaxError.message, syntaxError.line);
+  if (problemCount > MAX_PROBLEMS) {
+    const message = `${file} has ${problemCount} problems; the first ${MAX_PROBLEMS} are listed`;
+    loading.problems.push({ message });
+  }
   return all;
 }
 
-function read(file: string, name: string, loading: Loading): Buffer | undefined {
+function findFieldProblems({ key, until }: OverrideOptions): string[] {
+  const messages: string[] = [];
+  const report: ReportProblem = (problem) => messages.push(describeProblem(problem));
+
+  parsePart(overrideEntries.key, key, report, ["key"]);
+  if (until) parsePart(overrideEntries.until, until, report, ["until"]);
+  return messages;
+}
+
+function describeUnknownPlan(plan: string, policy: string, knownPlans: readonly string[]): string {
+  const remedy =
+    plan === ""
+      ? "delete the row of a key without a plan"
+      : (didYouMean(plan, knownPlans) ?? "add it to `plans`");
+  return describeProblem({ path: ["plan"], expected: `a plan of the policy ${policy}`, got: show(plan), remedy });
+}
+
+/** Reports a file that cannot be read. The service reloads its configuration when the file changes. */
+function readFile(file: string, name: string, loading: Loading): Buffer | undefined {
   const path = loading.watch(file);
+
   let reason = `it has more than ${MAX_FILE_BYTES} bytes`;
   try {
     if (statSync(path).size <= MAX_FILE_BYTES) return readFileSync(path);
   } catch (error) {
     reason = whyUnreadable(error);
   }
+
   const problem = {
     expected: "a file that can be read",
     got: `${JSON.stringify(path)}: ${reason}`,

@@ -1,4 +1,5 @@
-// The policies of the file, and their checks against the other settings.
+// The settings `policies`, `applications`, `defaultPolicy` and `region`: their schema, and their checks against the
+// other settings.
 
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
 import { didYouMean, parseDuration, show } from "tidegate/internal/options";
@@ -64,7 +65,7 @@ const schema = {
   }),
 };
 
-/** The load adds `sources`, by policy. */
+/** The load adds `sources`, which names the other file that a policy has read, if any. */
 export type LimiterSettings = SectionOf<typeof schema> &
   StoreSettings & { readonly sources?: Readonly<Record<string, PolicySource>> };
 
@@ -77,13 +78,16 @@ export function requirePolicy(
 ): PolicyOptions | undefined {
   if (name === undefined || loading.isWrong(["policies", name])) return undefined;
   if (Object.hasOwn(policies, name)) return policies[name];
+
   const names = Object.keys(policies);
   const known = names.join(", ") || "none in the file, and xDS policies cannot be used here";
-  const all = names.length <= MAX_NAMES ? `available policies: ${known}` : undefined;
-  const remedy = didYouMean(name, names) ?? all;
+  const available = names.length <= MAX_NAMES ? `available policies: ${known}` : undefined;
+  const remedy = didYouMean(name, names) ?? available;
+
   // A file without policies is reported already.
-  if (names.length > 0 || loading.isSet("envoy.xds"))
+  if (names.length > 0 || loading.isSet("envoy.xds")) {
     loading.report(path, { expected: "the name of a policy", got: show(name), remedy });
+  }
   return undefined;
 }
 
@@ -93,12 +97,14 @@ export function hasImportedPolicies(loading: Loading): boolean {
 
 export const policyFeature = {
   schema,
+
   async complete(settings, loading) {
     const policies = { ...settings.policies };
     const sources = { ...settings.sources };
     for (const [name, policy] of Object.entries(policies)) {
       const { overridesFile, ...options } = policy as PolicyOptions & { overridesFile?: string };
       if (overridesFile === undefined) continue;
+
       const { appendOverrideRows } = await import("./overrides-files.ts");
       policies[name] = {
         ...options,
@@ -108,53 +114,69 @@ export const policyFeature = {
     }
     return { policies, sources: Object.keys(sources).length > 0 ? sources : undefined };
   },
+
   check(settings, loading) {
-    const all = Object.entries(settings.policies);
-    if (settings.applications && settings.store === "memory" && !loading.isWrong("store")) {
-      const remedy = "set it, or pass it as in `tidegate dashboard redis://127.0.0.1:6379`";
-      loading.report("store", {
-        expected: "the URL of the Redis that your applications use",
-        got: "memory",
-        remedy,
-      });
-    }
-    if (all.length === 0 && !settings.applications && !hasImportedPolicies(loading)) {
-      const wrong = loading.isSet("policies")
-        ? `must have at least one policy, such as ${EXAMPLE}`
-        : `is missing: write at least one, such as policies: ${EXAMPLE}`;
-      loading.report("policies", { wrong });
-    }
+    requireRedisForApplications(settings, loading);
+    requireSomePolicy(settings, loading);
     requirePolicy(settings, "defaultPolicy", settings.defaultPolicy, loading);
-    const isKnown = !loading.isWrong("store", "coordination", "region");
-    for (const [name, options] of all) {
-      const coordination = coordinationOf(settings, options);
-      const isPossible = settings.store !== "memory" || !needsStore(coordination);
-      // The rows of a CSV file are checked already, and only choose plans.
-      const overrides = options.overrides?.slice(0, loading.rows.get(name)?.start) ?? [];
-      if (isKnown && isPossible && !loading.isWrong(["policies", name]))
-        checkPolicy(
-          name,
-          { ...options, overrides },
-          { coordination, region: settings.region ?? "", hasClients: true },
-          ({ path, ...problem }) => loading.report(path, problem),
-        );
-      warnAboutPolicy(name, options, coordination, loading);
+
+    for (const [name, options] of Object.entries(settings.policies)) {
+      validatePolicy(name, options, settings, loading);
+      warnAboutPolicy(name, options, coordinationOf(settings, options), loading);
     }
-    const hasRegions =
-      settings.applications ||
-      all.some(([, policy]) => policy.regions) ||
-      coordinationsOf(settings, loading).includes("gossip");
-    if (settings.region !== undefined && !hasRegions)
-      loading.unused.push("region has no effect, because no policy has regions or uses gossip");
+    warnAboutUnusedRegion(settings, loading);
   },
 } satisfies Feature<LimiterSettings>;
 
-/** Shortest and longest calendar window in days, and its problem as a fixed window, which counts from 1970-01-01. */
-const PERIODS = [
-  [7, 7, "week", "starts on Thursdays"],
-  [28, 31, "month", "does not start with the month"],
-  [365, 366, "year", "does not start with the year"],
-] as const;
+function requireRedisForApplications({ applications, store }: LimiterSettings, loading: Loading): void {
+  if (!applications || store !== "memory" || loading.isWrong("store")) return;
+
+  loading.report("store", {
+    expected: "the URL of the Redis that your applications use",
+    got: "memory",
+    remedy: "set it, or pass it as in `tidegate dashboard redis://127.0.0.1:6379`",
+  });
+}
+
+function requireSomePolicy({ policies, applications }: LimiterSettings, loading: Loading): void {
+  if (Object.keys(policies).length > 0 || applications || hasImportedPolicies(loading)) return;
+
+  const wrong = loading.isSet("policies")
+    ? `must have at least one policy, such as ${EXAMPLE}`
+    : `is missing: write at least one, such as policies: ${EXAMPLE}`;
+  loading.report("policies", { wrong });
+}
+
+/** Skips a policy that rests on a wrong setting. That is reported elsewhere, and would only cause further problems. */
+function validatePolicy(
+  name: string,
+  options: PolicyOptions,
+  settings: LimiterSettings,
+  loading: Loading,
+): void {
+  const coordination = coordinationOf(settings, options);
+  const lacksStore = settings.store === "memory" && needsStore(coordination);
+  if (lacksStore || loading.isWrong("store", "coordination", "region", ["policies", name])) return;
+
+  // The rows of a CSV file are checked already, and only choose plans.
+  const overrides = options.overrides?.slice(0, loading.rows.get(name)?.start) ?? [];
+  checkPolicy(
+    name,
+    { ...options, overrides },
+    { coordination, region: settings.region ?? "", hasClients: true },
+    ({ path, ...problem }) => loading.report(path, problem),
+  );
+}
+
+function warnAboutUnusedRegion(settings: LimiterSettings, loading: Loading): void {
+  const usesRegion =
+    settings.applications ||
+    Object.values(settings.policies).some((policy) => policy.regions) ||
+    coordinationsOf(settings, loading).includes("gossip");
+  if (settings.region !== undefined && !usesRegion) {
+    loading.unused.push("region has no effect, because no policy has regions or uses gossip");
+  }
+}
 
 function warnAboutPolicy(
   name: string,
@@ -164,24 +186,40 @@ function warnAboutPolicy(
 ): void {
   const unused = describeUnusedOptions(options, coordination);
   if (unused !== undefined) loading.unused.push(`policies.${name}: ${unused}`);
+
   const nowMs = toMs(systemTimers.timestamp());
   for (const [index, { until }] of (options.overrides ?? []).entries()) {
-    if (until !== undefined && toMs(until) <= nowMs)
+    if (until !== undefined && toMs(until) <= nowMs) {
       loading.unused.push(
         `${loading.nameOverride(name, index)} has no effect, because it ended at ${until}`,
       );
+    }
   }
+
   warnAboutWindows(`policies.${name}.limits`, options.limits, loading);
-  for (const [plan, limits] of Object.entries(options.plans ?? {}))
+  for (const [plan, limits] of Object.entries(options.plans ?? {})) {
     warnAboutWindows(`policies.${name}.plans.${plan}`, limits, loading);
+  }
 }
+
+const DAY_MS = 86_400_000;
+
+/** Fixed windows count from 1970-01-01. So one that is as long as a calendar period does not start with that period. */
+const CALENDAR_PERIODS = [
+  { minDays: 7, maxDays: 7, period: "week", problem: "starts on Thursdays" },
+  { minDays: 28, maxDays: 31, period: "month", problem: "does not start with the month" },
+  { minDays: 365, maxDays: 366, period: "year", problem: "does not start with the year" },
+];
 
 function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loading): void {
   for (const [index, limit] of limits.entries()) {
     if (limit.algorithm !== "fixed-window" || limit.start === "first-request") continue;
-    const days = parseDuration("window", limit.window) / 86_400_000;
-    const [, , period, problem] = PERIODS.find(([min, max]) => days >= min && days <= max) ?? [];
-    if (period === undefined) continue;
+
+    const days = parseDuration("window", limit.window) / DAY_MS;
+    const match = CALENDAR_PERIODS.find(({ minDays, maxDays }) => days >= minDays && days <= maxDays);
+    if (match === undefined) continue;
+
+    const { period, problem } = match;
     loading.warnings.push(
       `${path}[${index}].window: a fixed window of ${days}d ${problem}; ` +
         `for calendar ${period}s, write algorithm: calendar-window and per: ${period}`,

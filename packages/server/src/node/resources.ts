@@ -1,4 +1,5 @@
-// The JSON of the admin API and of /readyz, for the service, the commands and the dashboard.
+// The JSON of the admin API and of /readyz. Each schema yields a type for the service, the commands and the dashboard,
+// and its part of the OpenAPI document. So the descriptions here are public. A `resource` gets a name in that document.
 
 import type { Limit } from "tidegate";
 import { COORDINATIONS } from "tidegate/internal/options";
@@ -19,6 +20,8 @@ import {
 import { cost } from "../calls/requests.ts";
 import { decisionEntries, limitStatus } from "../calls/results.ts";
 import { trafficEntries } from "./history-resources.ts";
+
+// Readiness
 
 const circuit = v.strictObject({
   node: text("Address of the node; empty if there is only one"),
@@ -59,15 +62,17 @@ export const readiness = resource("Readiness", {
   gossip: optionalOf(gossip, "Present if a policy uses gossip"),
 });
 
-const { overrides: _, ...ownEntries } = policyEntries;
-const { key: __, ...effectEntries } = overrideEntries;
+// Definitions, and their changes
 
-export const policyDefinition = about(section(ownEntries, "{ limits: [...] }"), {
+const { overrides: _overrides, ...entriesWithoutOverrides } = policyEntries;
+const { key: _key, ...entriesWithoutKey } = overrideEntries;
+
+export const policyDefinition = about(section(entriesWithoutOverrides, "{ limits: [...] }"), {
   title: "PolicyDefinition",
   description: "A policy as in the configuration file, without its overrides",
 });
 
-const overrideDefinition = resource("OverrideDefinition", effectEntries);
+const overrideDefinition = resource("OverrideDefinition", entriesWithoutKey);
 
 const origin = resource(
   "Origin",
@@ -93,6 +98,7 @@ const code = v.optional(
   ),
 );
 
+// These three have their types in other packages. The casts keep those types, and the schemas only document them.
 const policyEdits = resource(
   "PolicyEdits",
   {
@@ -159,14 +165,17 @@ export const change = resource("Change", {
   conflict: flag("Whether a change from the other side of a partition has replaced it"),
 });
 
-const page = {
+// Lists
+
+/** The fields that all paged lists share. */
+const pageEntries = {
   revision: count(),
   total: count("Number of matches on all pages"),
   next: v.optional(text("Pass it as `after` to get the next page. Absent on the last one")),
 };
 
 export const changeList = resource("ChangeList", {
-  ...page,
+  ...pageEntries,
   changes: listOf(change, "Newest first"),
 });
 
@@ -181,7 +190,7 @@ const overrideEntry = resource("Override", {
 });
 
 export const overrideList = resource("OverrideList", {
-  ...page,
+  ...pageEntries,
   overrides: listOf(overrideEntry, "Overrides that have not ended, by key"),
 });
 
@@ -216,6 +225,8 @@ export const policyList = resource("PolicyList", {
   revision: count(),
   policies: listOf(policyEntry),
 });
+
+// The status of the service
 
 const policyTraffic = resource(
   "Traffic",
@@ -253,6 +264,8 @@ export const serviceStatus = resource("Status", {
   unknownNodes: listOf(text(), "Names of nodes that do not report. `traffic` lacks their requests"),
   traffic: listOf(policyTraffic, "One for each policy"),
 });
+
+// The explanation of a key
 
 const { allowed, limitName, remaining, retryAfterMs, source } = decisionEntries;
 

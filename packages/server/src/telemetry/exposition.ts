@@ -37,6 +37,7 @@ export function writeMetric(metric: Metric): string {
   const { name, help, samples, type = name.endsWith("_total") ? "counter" : "gauge" } = metric;
   let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
   if (typeof samples === "number") return `${text}${name} ${writeNumber(samples)}\n`;
+
   for (const { labels = {}, value, suffix = "" } of samples) {
     text += `${name}${suffix}${writeLabels(labels)} ${writeNumber(value)}\n`;
   }

@@ -18,9 +18,11 @@ export function createFaultLog(logger: Logger, timers: Timers): (error: unknown)
       "a call failed because the store is unavailable",
     );
   });
+
   const fault = seldom(timers, (error: unknown, leftOut) => {
     logger.error({ err: error, leftOut }, "internal error: a call failed");
   });
+
   return (error) => {
     if (error instanceof TidegateError && error.code === "STORE_UNAVAILABLE") storeFault(error);
     else fault(error);
@@ -37,6 +39,7 @@ export function seldom<Fault>(timers: Timers, log: (fault: Fault, leftOut: numbe
       leftOut += 1;
       return;
     }
+
     lastMs = nowMs;
     log(fault, leftOut);
     leftOut = 0;
@@ -45,10 +48,10 @@ export function seldom<Fault>(timers: Timers, log: (fault: Fault, leftOut: numbe
 
 /** Returns a function that logs when a condition begins and when it ends. Pass it fields while the condition holds. */
 export function createConditionLog(logger: Logger, begun: string, ended: string) {
-  let held = false;
+  let isActive = false;
   return (fields: object | undefined): void => {
-    if (fields !== undefined && !held) logger.warn(fields, begun);
-    if (fields === undefined && held) logger.info({}, ended);
-    held = fields !== undefined;
+    if (fields !== undefined && !isActive) logger.warn(fields, begun);
+    if (fields === undefined && isActive) logger.info({}, ended);
+    isActive = fields !== undefined;
   };
 }

@@ -14,16 +14,10 @@ export function watchProcess(version: string): () => Promise<Metric[]> {
   collectDefaultMetrics({ register: registry });
   for (const name of MISNAMED) registry.removeSingleMetric(name);
 
-  // The client counts processor time only from now on.
-  const { user, system } = process.cpuUsage();
-  for (const [name, us] of Object.entries({
-    cpu_user: user,
-    cpu_system: system,
-    cpu: user + system,
-  }))
-    (registry.getSingleMetric(`process_${name}_seconds_total`) as Counter).inc(us / 1e6);
+  addCpuTimeSinceStart(registry);
+
   return async () => {
-    const known = (await registry.getMetricsAsJSON()) as unknown as ReadMetric[];
+    const defaults = (await registry.getMetricsAsJSON()) as unknown as ClientMetric[];
     return [
       {
         name: "rate_limiter_build_info",
@@ -35,12 +29,25 @@ export function watchProcess(version: string): () => Promise<Metric[]> {
         help: "Memory in use as a share of its limit, 0 to 1: the higher value of V8's heap and the process.",
         samples: memoryUsed(),
       },
-      // Three gauges are named like counters. Their sums are in the gauges of the same name without "_total".
-      ...known
-        .filter(({ name, type }) => type !== "gauge" || !name.endsWith("_total"))
-        .map(convert),
+      ...defaults.filter((metric) => !isGaugeNamedLikeCounter(metric)).map(fromClientMetric),
     ];
   };
+}
+
+/** The client counts processor time only from its own start. */
+function addCpuTimeSinceStart(registry: Registry): void {
+  const add = (name: string, microseconds: number) =>
+    (registry.getSingleMetric(name) as Counter).inc(microseconds / 1e6);
+
+  const { user, system } = process.cpuUsage();
+  add("process_cpu_user_seconds_total", user);
+  add("process_cpu_system_seconds_total", system);
+  add("process_cpu_seconds_total", user + system);
+}
+
+/** The client has three of these. Each only sums up the gauge of the same name without "_total". */
+function isGaugeNamedLikeCounter({ name, type }: ClientMetric): boolean {
+  return type === "gauge" && name.endsWith("_total");
 }
 
 function memoryUsed(): number {
@@ -51,13 +58,13 @@ function memoryUsed(): number {
 }
 
 /** A metric as the client returns it. The package's own types are different. */
-interface ReadMetric extends Required<Omit<Metric, "samples">> {
+interface ClientMetric extends Required<Omit<Metric, "samples">> {
   readonly values: readonly (Required<Pick<Sample, "labels" | "value">> & {
     readonly metricName?: string;
   })[];
 }
 
-function convert({ name, help, type, values }: ReadMetric): Metric {
+function fromClientMetric({ name, help, type, values }: ClientMetric): Metric {
   const samples = values.map(({ labels, value, metricName = name }) => {
     return { labels, value, suffix: metricName.slice(name.length) };
   });

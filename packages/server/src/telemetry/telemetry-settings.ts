@@ -36,15 +36,21 @@ export const telemetrySchema = {
 
 export type TelemetrySettings = SectionOf<typeof telemetrySchema>;
 
-/** The exporter reads its headers, such as an API key, from these variables itself. */
+/** The exporter reads its headers, such as an API key, from variables. This rejects a placeholder in them. */
 export const tracingFeature: Feature<TelemetrySettings> = {
   check({ tracing }, loading) {
-    for (const name of ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])
-      if (tracing?.url && loading.sources.environment[name]?.split(/=|%20/).some(hasPlaceholder))
-        loading.report("tracing.url", {
-          wrong: `uses ${name}, which ${HAS_PLACEHOLDER}`,
-          remedy: "write the secret itself",
-        });
+    if (!tracing?.url) return;
+
+    for (const name of ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"]) {
+      // A value looks like "authorization=Bearer%20secret".
+      const words = loading.sources.environment[name]?.split(/=|%20/) ?? [];
+      if (!words.some(hasPlaceholder)) continue;
+
+      loading.report("tracing.url", {
+        wrong: `uses ${name}, which ${HAS_PLACEHOLDER}`,
+        remedy: "write the secret itself",
+      });
+    }
   },
 };
 
@@ -59,6 +65,7 @@ function validateCollector(field: string, value: unknown): string {
       "the URL of an OTLP/HTTP collector without user or password, such as http://collector:4318";
     throw optionError(field, expected, value);
   }
+
   if (address.pathname === "/") address.pathname = "/v1/traces";
   return address.href;
 }

@@ -6,7 +6,7 @@ import {
   type Attributes,
   defaultTextMapGetter,
   ROOT_CONTEXT,
-  SpanKind,
+  type Span, SpanKind,
   SpanStatusCode,
   TraceFlags,
   trace,
@@ -34,73 +34,95 @@ export interface Tracing {
 }
 
 const CLOSE_MS = 2_000;
+/** By code, in the spelling of gRPC: "INVALID_ARGUMENT". */
 const GRPC_NAMES = new Map<number, string>(
   Object.entries(STATUS).map(([name, code]) => [code, name.replace(/[A-Z]/g, "_$&").toUpperCase()]),
 );
 
 export function openTracing(url: string, timers: Timers, logger: Logger): Tracing {
-  const defaults = resourceFromAttributes({
-    "service.name": "tidegate",
-    "service.version": readVersion(),
-  });
-  const exporter = withFailureLog(new OTLPTraceExporter({ url }), logger);
-  const provider = new TracerProvider({
-    resource: defaults.merge(detectResources({ detectors: [envDetector] })),
-    spanProcessors: [
-      new BatchSpanProcessor({ exporter, maxQueueSize: 2_048, scheduledDelayMillis: 1_000 }),
-    ],
-  });
+  const provider = createProvider(url, logger);
   const tracer = provider.getTracer("tidegate");
   const propagator = new W3CTraceContextPropagator();
-  const start = (name: string, headers: object) => {
+
+  function startIfSampled(name: string, headers: object): Span | undefined {
     const parent = propagator.extract(ROOT_CONTEXT, headers, defaultTextMapGetter);
-    if (((trace.getSpanContext(parent)?.traceFlags ?? 0) & TraceFlags.SAMPLED) === 0)
-      return undefined;
-    const span = tracer.startSpan(name, { kind: SpanKind.SERVER }, parent);
-    return (error: string | undefined, result: unknown, attributes: Attributes) => {
-      if (error !== undefined) span.setStatus({ code: SpanStatusCode.ERROR });
-      span.setAttributes({ ...attributes, ...buildAttributes(result), "error.type": error }).end();
-    };
-  };
+    const flags = trace.getSpanContext(parent)?.traceFlags ?? TraceFlags.NONE;
+    if ((flags & TraceFlags.SAMPLED) === 0) return undefined;
+
+    return tracer.startSpan(name, { kind: SpanKind.SERVER }, parent);
+  }
+
   return {
     http(method, route, headers) {
-      const end = start(`${method} ${route}`, headers);
-      if (end === undefined) return undefined;
+      const span = startIfSampled(`${method} ${route}`, headers);
+      if (span === undefined) return undefined;
+
       return (status, result) => {
-        end(status >= 500 ? String(status) : undefined, result, {
+        span.setAttributes({
           "http.request.method": method,
           "http.route": route,
           "http.response.status_code": status,
         });
+        endSpan(span, result, status >= 500 ? String(status) : undefined);
       };
     },
+
     grpc(method, metadata) {
+      // Most calls have no trace, and need no object of their metadata.
       if (!metadata.some(([name]) => name === "traceparent")) return undefined;
-      const end = start(method, Object.fromEntries(metadata));
-      if (end === undefined) return undefined;
+
+      const span = startIfSampled(method, Object.fromEntries(metadata));
+      if (span === undefined) return undefined;
+
       return (status, result) => {
-        const name = GRPC_NAMES.get(status);
-        const isFault = status === STATUS.internal || status === STATUS.unavailable;
-        end(isFault ? name : undefined, result, {
+        const statusName = GRPC_NAMES.get(status);
+        span.setAttributes({
           "rpc.system.name": "grpc",
           "rpc.method": method,
-          "rpc.response.status_code": name,
+          "rpc.response.status_code": statusName,
         });
+
+        const isFault = status === STATUS.internal || status === STATUS.unavailable;
+        endSpan(span, result, isFault ? statusName : undefined);
       };
     },
+
     async close() {
-      // The exporter has logged a failure.
+      // If this fails, the exporter has logged it.
       const exported = provider.shutdown().catch(() => undefined);
       await within(CLOSE_MS, timers, exported);
     },
   };
 }
 
-function buildAttributes(result: unknown): Attributes {
+function createProvider(url: string, logger: Logger): TracerProvider {
+  const defaults = resourceFromAttributes({
+    "service.name": "tidegate",
+    "service.version": readVersion(),
+  });
+  const exporter = withFailureLog(new OTLPTraceExporter({ url }), logger);
+
+  return new TracerProvider({
+    resource: defaults.merge(detectResources({ detectors: [envDetector] })),
+    spanProcessors: [
+      new BatchSpanProcessor({ exporter, maxQueueSize: 2_048, scheduledDelayMillis: 1_000 }),
+    ],
+  });
+}
+
+/** @param errorType set only for a fault of the service. A denial or a wrong request is no error. */
+function endSpan(span: Span, result: unknown, errorType: string | undefined): void {
+  if (errorType !== undefined) span.setStatus({ code: SpanStatusCode.ERROR });
+  span.setAttributes({ ...describeResult(result), "error.type": errorType }).end();
+}
+
+/** The result of a call is a decision, a batch of decisions, or something without attributes. */
+function describeResult(result: unknown): Attributes {
   if (Array.isArray(result)) {
     const denied = result.filter(({ allowed }: Decision) => !allowed).length;
     return { "tidegate.batch.size": result.length, "tidegate.batch.denied": denied };
   }
+
   if (typeof result !== "object") return {};
   const { policy, allowed, limitName, remaining, source } = result as Decision;
   return {

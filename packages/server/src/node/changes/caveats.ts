@@ -1,4 +1,5 @@
-// The reasons why a new change does less than its author may expect.
+// Finds the caveat of a new change: a reason why it does less than its author may expect. The caveat continues the
+// summary of the change, as in "blocked, but only for this exact key".
 
 import { canonicalKey } from "tidegate/internal/options";
 import { looksLikePattern } from "tidegate/internal/service";
@@ -16,72 +17,149 @@ import {
 } from "tidegate-control";
 import { describeUnusedOptions } from "../store/store-settings.ts";
 
+/** The new definition. Null removes the change in force. */
+type Value = Change["after"];
+
+/** Returns the most important caveat, if there is one. */
+export function findCaveat(
+  policies: LivePolicies,
+  target: ChangeTarget,
+  value: Value,
+): string | undefined {
+  const applicationCaveat = value === null ? undefined : findApplicationCaveat(policies, target);
+  if (applicationCaveat !== undefined) return applicationCaveat;
+
+  // An action is a reset or an unblock. It changes counts, and no definition.
+  if (isAction(target.kind)) return findActionCaveat(policies, target);
+  if (value === null) return undefined;
+  if (target.kind === "policy") return findPolicyCaveat(policies, target.policy, value);
+  return findKeyCaveat(policies, target, value as OverrideDefinition);
+}
+
 /** Names the limits and units of an override that its policy lacks. They may be misspelt. */
 export function findAdded(
   policies: LivePolicies,
   { kind, policy }: ChangeTarget,
-  value: Change["after"],
+  value: Value,
 ): string[] {
-  const live = policies.byName.get(policy);
-  return kind === "override" && value && live ? live.lacks(value as OverrideDefinition) : [];
+  if (kind !== "override" || !value) return [];
+  return policies.byName.get(policy)?.lacks(value as OverrideDefinition) ?? [];
 }
 
-/** Returns the id of a limit that an override replaces, and that a new definition lacks. */
-function findOverridden(live: LivePolicy, next: PolicyDefinition): string | undefined {
-  for (const id of removedIds(live.definition, next))
-    for (const { effect } of live.overrides.entries())
-      if (effect?.replaced?.includes(id)) return id;
+/** A policy from the code of an application changes only in processes that have joined the dashboard. */
+function findApplicationCaveat(
+  policies: LivePolicies,
+  { kind, policy }: ChangeTarget,
+): string | undefined {
+  if (!isAction(kind) && policies.codeOf(policy)?.isRunning === false) {
+    return "only once a process with this policy has joined";
+  }
+
+  const { published, fileHash } = policies;
+  const hasOnlyApplications = fileHash === NO_POLICIES && published.size > 0;
+  if (hasOnlyApplications && !published.has(policy)) {
+    return "no connected application defines this policy";
+  }
   return undefined;
 }
 
-export function findCaveat(
+function findActionCaveat(
   policies: LivePolicies,
   { kind, policy, key = "" }: ChangeTarget,
-  value: Change["after"],
 ): string | undefined {
-  const live = policies.byName.get(policy);
+  // With a hash tag, only the application can locate its counts.
   const code = policies.codeOf(policy);
-  if (!isAction(kind) && value !== null && code?.isRunning === false)
-    return "only once a process with this policy has joined";
-  const { published, fileHash } = policies;
-  if (value !== null && fileHash === NO_POLICIES && published.size > 0 && !published.has(policy))
-    return "no connected application defines this policy";
-  if (kind === "policy") {
-    const written = policies.inFile(policy, undefined) as PolicyDefinition | null;
-    const options = value && policyUnder(value, written ?? undefined);
-    if (!options) return undefined;
-    const [unit] = live?.lacks({ limits: options.limits, only: true }) ?? [];
-    if (unit)
-      return `the ${unit} is new to this policy, so check that requests name it in their cost`;
-    const id = live && findOverridden(live, options);
-    if (id) return `overrides of the limit "${id}" replace nothing now, so set them again`;
-    return describeUnusedOptions(options, policies.coordinationOf(options));
-  }
-  const [added] = findAdded(policies, { kind, policy }, value);
-  if (added?.includes("/"))
-    return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
-  if (added) return `the policy has no ${added}, so this adds a limit`;
-  if (isAction(kind) && code?.hasHashTag && !code.isRunning)
+  if (code?.hasHashTag && !code.isRunning) {
     return "only if a process with this policy joins within a minute";
-  if (!isAction(kind) && value === null) return undefined;
-  const form = policies
-    .keyFormsOf(policy)
-    .find((candidate) => !candidate.fits(key, !isAction(kind)));
-  if (form !== undefined) return `it has no effect on ${form.description}`;
-  if (isAction(kind))
-    return looksLikePattern(key)
-      ? `only for this exact key: ${kind} does not support patterns`
-      : undefined;
-  if (kind === "grant" && looksLikePattern(key))
-    return "only for this exact key: a grant takes no pattern";
-  const current = live?.overrides.get(key);
-  if (kind === "plan" && (current?.blocked || current?.unlimited || current?.only))
+  }
+
+  const keyFormCaveat = findKeyFormCaveat(policies, policy, key, { allowsPatterns: false });
+  if (keyFormCaveat !== undefined) return keyFormCaveat;
+
+  if (looksLikePattern(key)) return `only for this exact key: ${kind} does not support patterns`;
+  return undefined;
+}
+
+function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): string | undefined {
+  const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
+  const next = policyUnder(value, inFile ?? undefined);
+  if (!next) return undefined;
+
+  const live = policies.byName.get(name);
+  if (live !== undefined) {
+    const [newUnit] = live.lacks({ limits: next.limits, only: true });
+    if (newUnit) {
+      return `the ${newUnit} is new to this policy, so check that requests name it in their cost`;
+    }
+
+    const id = findRemovedButOverridden(live, next);
+    if (id) return `overrides of the limit "${id}" replace nothing now, so set them again`;
+  }
+
+  return describeUnusedOptions(next, policies.coordinationOf(next));
+}
+
+/** Returns the id of a limit that an override replaces, and that the new definition lacks. */
+function findRemovedButOverridden(live: LivePolicy, next: PolicyDefinition): string | undefined {
+  for (const id of removedIds(live.definition, next)) {
+    for (const { effect } of live.overrides.entries()) {
+      if (effect?.replaced?.includes(id)) return id;
+    }
+  }
+  return undefined;
+}
+
+/** For an override, a plan or a grant. */
+function findKeyCaveat(
+  policies: LivePolicies,
+  target: ChangeTarget,
+  value: OverrideDefinition,
+): string | undefined {
+  const { kind, policy, key = "" } = target;
+
+  const [added] = findAdded(policies, target, value);
+  if (added?.includes("/")) {
+    return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
+  }
+  if (added) return `the policy has no ${added}, so this adds a limit`;
+
+  const keyFormCaveat = findKeyFormCaveat(policies, policy, key, { allowsPatterns: true });
+  if (keyFormCaveat !== undefined) return keyFormCaveat;
+
+  if (kind === "grant") {
+    return looksLikePattern(key) ? "only for this exact key: a grant takes no pattern" : undefined;
+  }
+
+  const live = policies.byName.get(policy);
+  if (live === undefined) return undefined;
+
+  const current = live.overrides.get(key);
+  if (kind === "plan" && (current?.blocked || current?.unlimited || current?.only)) {
     return "only after the other override of the key has ended";
-  if ((value as OverrideDefinition).blocked && live?.definition.shadow)
+  }
+  if (value.blocked && live.definition.shadow) {
     return "the policy has shadow: true, and allows blocked keys too";
-  const isMany = key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));
-  const hasOthers = (live?.overrides.size ?? 0) > (current ? 1 : 0);
-  return kind !== "grant" && hasOthers && isMany
-    ? "not for keys that have a plan or another override of their own"
-    : undefined;
+  }
+
+  const hasOtherOverrides = live.overrides.size > (current ? 1 : 0);
+  if (hasOtherOverrides && matchesManyKeys(key)) {
+    return "not for keys that have a plan or another override of their own";
+  }
+  return undefined;
+}
+
+/** Forward auth and Envoy build their keys in fixed forms, so a key of another form never occurs there. */
+function findKeyFormCaveat(
+  policies: LivePolicies,
+  policy: string,
+  key: string,
+  { allowsPatterns }: { allowsPatterns: boolean },
+): string | undefined {
+  const misfit = policies.keyFormsOf(policy).find((form) => !form.fits(key, allowsPatterns));
+  return misfit === undefined ? undefined : `it has no effect on ${misfit.description}`;
+}
+
+/** True for a wildcard, and for an IP range with more than one address. */
+function matchesManyKeys(key: string): boolean {
+  return key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));
 }

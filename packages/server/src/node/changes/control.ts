@@ -1,4 +1,5 @@
-// Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
+// The control plane of a node. It keeps the policies in force up to date with the configuration file, and with the log
+// of run-time changes that all nodes share. This file adds the service's parts: the database, log lines and metrics.
 
 import type { Limiter } from "tidegate";
 import { contextOf } from "tidegate/internal/service";
@@ -15,7 +16,7 @@ import {
   runAction,
   TOPICS,
 } from "tidegate-control";
-import { withoutOverlap } from "tidegate-control/base";
+import { type Logger, withoutOverlap } from "tidegate-control/base";
 import type { Metric } from "../../telemetry/exposition.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import type { Database } from "../database/database.ts";
@@ -37,36 +38,45 @@ const MAX_LINES = 20;
 
 /** @throws TidegateError INVALID_OPTION if the saved changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
-  const { configuration, database, timers, sharedClock, logger } = options;
-  const file = database && new SavedChanges(database);
-  const batches = new RecentBatches();
-  const applied = (added: readonly Change[]) => {
-    batches.arrived(added);
-    report(options, policies, added);
-  };
+  const { configuration, database, limiter, timers, sharedClock, logger, metrics } = options;
+  const file = database === undefined ? undefined : new SavedChanges(database);
   const saved = await file?.read();
-  const { entries } = contextOf(options.limiter);
+
+  const batches = new RecentBatches();
+  const { entries } = contextOf(limiter);
   const follower = followChanges({ ...options, entries, file, saved, applied }, rules);
   const { policies, changes, problems } = follower;
-  await policies.setFile(configuration, rules).catch(async (error) => {
+
+  /** The follower calls this only for changes that arrive later, never while it is created. */
+  function applied(added: readonly Change[]): void {
+    batches.arrived(added);
+    runLocalActions(limiter, policies, added);
+    logChanges(logger, added);
+  }
+
+  try {
+    await policies.setFile(configuration, rules);
+  } catch (error) {
     await follower.stop();
     throw error;
-  });
-  options.metrics.add(() => controlMetrics(policies, problems));
-  if (saved)
-    logger.info(
-      { file: database!.path, revision: policies.revision },
-      "applied the saved limit changes",
-    );
+  }
+
+  metrics.add(() => controlMetrics(policies, problems));
+  if (saved) {
+    const fields = { file: database?.path, revision: policies.revision };
+    logger.info(fields, "applied the saved limit changes");
+  }
+
   const repeatBatches = withoutOverlap(() =>
     batches.repeat(changes, policies, sharedClock.nowMs()),
   );
-  const stopBatches = timers.every(POLL_MS, repeatBatches);
+  const stopRepeating = timers.every(POLL_MS, repeatBatches);
+
   return {
     ...follower,
     batches,
     stop() {
-      stopBatches();
+      stopRepeating();
       return follower.stop();
     },
   };
@@ -93,19 +103,21 @@ function* controlMetrics(
   };
 }
 
-/** Logs new changes, and carries out their resets and unblocks. */
-function report(
-  { logger, limiter }: ControlOptions,
+/** Each node resets or unblocks its local counts. Shared ones are changed once, by the node that got the request. */
+function runLocalActions(
+  limiter: Limiter,
   policies: LivePolicies,
-  added: readonly Change[],
+  changes: readonly Change[],
 ): void {
-  for (const change of added) {
-    // Shared counts are reset once, by the node that received the request.
-    if (isAction(change.kind) && policies.byName.get(change.policy)?.coordination === "local")
-      runAction(limiter, change).catch(() => undefined);
+  for (const change of changes) {
+    const isLocal = policies.byName.get(change.policy)?.coordination === "local";
+    if (isAction(change.kind) && isLocal) runAction(limiter, change).catch(() => undefined);
   }
-  // Without the key, which may be secret or personal.
-  for (const change of added.slice(-MAX_LINES)) {
+}
+
+/** Leaves out the key, which may be secret or personal. */
+function logChanges(logger: Logger, changes: readonly Change[]): void {
+  for (const change of changes.slice(-MAX_LINES)) {
     const { id, revision, kind, policy, summary, author, caller, reason } = change;
     logger.info(
       { id, revision, kind, policy, summary, author, caller, reason },

@@ -1,6 +1,7 @@
-// The warning before a change that replaces a count with a fresh one.
+// Warns before a change that gives keys a fresh count. A limit continues the count of its earlier version only if the
+// algorithm, the window and the name stay. Otherwise a key that has used up the old limit gets the whole new one.
 
-import type { Limit } from "tidegate";
+import type { Limit, OverrideOptions } from "tidegate";
 import { compileLimits, keptCounts, writtenLimits } from "tidegate/internal/options";
 import { groupBy } from "tidegate/internal/platform";
 import {
@@ -22,20 +23,25 @@ export function warnOfChange(
   const { kind, policy: name, key, after } = change;
   const live = policies.byName.get(name);
   if (live === undefined) return undefined;
+
   const { definition, compiled } = live;
   if (key === undefined) {
-    const written = policies.inFile(name, undefined) as PolicyDefinition | null;
-    return warnOfPolicy(name, definition, policyUnder(after, written ?? undefined)!);
+    const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
+    return warnOfPolicy(name, definition, policyUnder(after, inFile ?? undefined)!);
   }
-  const given = optionsOf(change);
-  if (given.blocked || given.unlimited) return undefined;
-  const current = compiled.overrides.find(key, 1_000 * nowMs)?.options;
-  const own = compiled.overrides.get(key);
-  const next = kind === "plan" ? layered(own, given, undefined) : layered(own, undefined, given);
-  const [old, limits] = [current, next].map((override) =>
-    writtenLimits(name, definition, { plan: override?.plan }, override),
-  );
-  return describeFresh(findFresh(old!, limits!));
+
+  const requested = optionsOf(change);
+  if (requested.blocked || requested.unlimited) return undefined;
+
+  // The present override may be that of a pattern. The new one is laid only over that of the key itself.
+  const present = compiled.overrides.find(key, 1_000 * nowMs)?.options;
+  const exact = compiled.overrides.get(key);
+  const next =
+    kind === "plan" ? layered(exact, requested, undefined) : layered(exact, undefined, requested);
+
+  const limitsUnder = (override: OverrideOptions | undefined) =>
+    writtenLimits(name, definition, { plan: override?.plan }, override);
+  return describeFresh(findFresh(limitsUnder(present), limitsUnder(next)));
 }
 
 export function warnOfPolicy(
@@ -43,21 +49,26 @@ export function warnOfPolicy(
   before: PolicyDefinition,
   after: PolicyDefinition,
 ): string | undefined {
-  const fresh = ["", ...Object.keys(after.plans ?? {})].flatMap((plan) =>
+  // The empty name stands for requests without a plan.
+  const plans = ["", ...Object.keys(after.plans ?? {})];
+  const fresh = plans.flatMap((plan) =>
     findFresh(writtenLimits(name, before, { plan }), writtenLimits(name, after, { plan })),
   );
   return describeFresh(fresh);
 }
 
-/** Each unit is counted apart. If all its counts stay in force, an added limit hands out nothing. */
+/** Returns the new limits that start with an empty count. Each unit, such as tokens, is compared by itself. */
 function findFresh(before: readonly Limit[], after: readonly Limit[]): Limit[] {
-  return [...groupBy(after, ({ unit }) => unit)].flatMap(([unit, limits]) => {
-    const old = before.filter((limit) => limit.unit === unit);
-    if (old.length === 0) return [];
-    const kept = keptCounts(compileLimits(old), compileLimits(limits));
-    return old.every((_, index) => kept.includes(index))
-      ? []
-      : limits.filter((_, index) => kept[index]! < 0);
+  return [...groupBy(after, ({ unit }) => unit)].flatMap(([unit, newLimits]) => {
+    const oldLimits = before.filter((limit) => limit.unit === unit);
+    if (oldLimits.length === 0) return [];
+
+    // For each new limit: the index of the old one whose count it continues, or -1.
+    const continued = keptCounts(compileLimits(oldLimits), compileLimits(newLimits));
+
+    // While all old counts stay in force, an added limit hands out nothing.
+    const keepsAllCounts = oldLimits.every((_, index) => continued.includes(index));
+    return keepsAllCounts ? [] : newLimits.filter((_, index) => continued[index]! < 0);
   });
 }
 

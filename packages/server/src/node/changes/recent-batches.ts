@@ -1,7 +1,9 @@
-// A batch of overrides records no change for a key that is right already. But the node may have lacked an earlier
-// change of that key, which Redis had lost, or which was made beyond a partition. If such a change arrives later, the
-// node repeats the batch for that key, with the batch's own time. So the later request still wins. A removal counts
-// as a batch of one.
+// Makes the later request win, even if an earlier change reaches this node after it.
+//
+// A batch of overrides records no change for a key that already has the requested value. Suppose that Ann's plan was
+// set to "free" at 10:00 beyond a partition. At 10:01 a batch asks this node for "pro", which she still has here, so
+// nothing is recorded. When the change of 10:00 arrives, it would win. So the node remembers its recent batches, and
+// repeats a batch for such a key, with the batch's own time. A removal counts as a batch of one.
 
 import type { Change, ChangeLog, LivePolicies, SharedLog } from "tidegate-control";
 import { NotStoredError, type Steps } from "tidegate-control/base";
@@ -22,13 +24,15 @@ export class RecentBatches {
   /** Oldest first. */
   readonly #batches = new Set<RecentBatch>();
   #bytes = 0;
-  /** The changes that arrived after a later batch, and the batches that are yet to be repeated for them. */
+  /** The changes that arrived after a batch that is later than they are. */
   readonly #late = new WeakSet<Change>();
+  /** The batches that are yet to be repeated for those changes. */
   readonly #due = new Set<RecentBatch>();
 
   add(batch: RecentBatch): void {
     this.#batches.add(batch);
     this.#bytes += batch.bytes;
+
     for (const oldest of this.#batches) {
       if (this.#bytes <= MAX_BYTES) break;
       this.#batches.delete(oldest);
@@ -39,34 +43,48 @@ export class RecentBatches {
 
   /** Call it with the changes that the log has received. */
   arrived(changes: readonly Change[]): void {
-    const first = changes.reduce((min, { at }) => (at < min ? at : min), "z");
-    const later = [...this.#batches].filter(({ at }) => at > first);
-    if (later.length === 0) return;
+    if (changes.length === 0) return;
+
+    const earliest = changes.map(({ at }) => at).reduce((min, at) => (at < min ? at : min));
+    const laterBatches = [...this.#batches].filter(({ at }) => at > earliest);
+    if (laterBatches.length === 0) return;
+
     for (const change of changes) this.#late.add(change);
-    for (const batch of later) this.#due.add(batch);
+    for (const batch of laterBatches) this.#due.add(batch);
   }
 
-  /** Call it regularly. Never rejects. */
+  /** Repeats the batches that are due. Call it regularly. Never rejects. */
   async repeat(shared: SharedLog, policies: LivePolicies, nowMs: number): Promise<void> {
-    const late = this.#late;
     for (const batch of this.#due) {
       this.#due.delete(batch);
-      const { at } = batch;
       try {
-        await shared.update(function* (log) {
-          const edits = (yield* batch.buildEdits(log, nowMs)).filter((edit) => {
-            const last = log.latest(edit);
-            return last !== undefined && late.has(last) && last.at < at && at > log.compactedAt;
-          });
-          return (yield* toChanges(log, edits, policies, nowMs)).map((change) => ({
-            ...change,
-            at,
-          }));
-        });
+        await shared.update((log) => this.#buildChanges(batch, log, policies, nowMs));
       } catch (error) {
-        // Other errors last, such as a plan that no longer exists.
-        if (error instanceof NotStoredError) return void this.#due.add(batch);
+        // Only an unreachable store is worth a retry. Other errors last, such as a plan that no longer exists.
+        if (error instanceof NotStoredError) {
+          this.#due.add(batch);
+          return;
+        }
       }
     }
+  }
+
+  *#buildChanges(
+    batch: RecentBatch,
+    log: ChangeLog,
+    policies: LivePolicies,
+    nowMs: number,
+  ): Steps<Change[]> {
+    const { at } = batch;
+    const edits = yield* batch.buildEdits(log, nowMs);
+
+    // The log accepts no change from before its last compaction.
+    const overtaken = edits.filter((edit) => {
+      const last = log.latest(edit);
+      return last !== undefined && this.#late.has(last) && last.at < at && at > log.compactedAt;
+    });
+
+    const changes = yield* toChanges(log, overtaken, policies, nowMs);
+    return changes.map((change) => ({ ...change, at }));
   }
 }

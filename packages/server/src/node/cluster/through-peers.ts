@@ -1,7 +1,8 @@
-// Nodes that gossip. The reachable node with the lowest address has the primary copy of the log. There is no election:
-// if nodes choose different primaries for a while, their logs are merged later.
+// Shares the log of changes, the reports and the history among nodes that gossip, by requests over gossip's transport.
+//
+// Each node has a replica of the log. The reachable node with the lowest address is the primary, to which all write.
+// There is no election: if nodes choose different primaries for a while, their logs are merged later.
 
-import { createHmac, timingSafeEqual } from "node:crypto";
 import type { HttpTransport } from "tidegate/gossip";
 import type { Peer } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
@@ -15,6 +16,7 @@ import type {
 } from "tidegate-control";
 import { drawBytes, type Timers } from "tidegate-control/base";
 import type { ClaimLog, ClaimPage } from "tidegate-envoy-quota";
+import { sign, signatureOf, verify } from "./signed-messages.ts";
 
 export interface PeerNode extends OwnNode {
   /** The log of claims on Envoy's quotas in its memory. */
@@ -41,133 +43,161 @@ type Request =
   | { readonly kind: "steps"; readonly page: StepPage }
   | { readonly kind: "report" };
 
+interface Response<Value> {
+  readonly value: Value;
+  /** The message, if the request has failed on the peer. */
+  readonly error?: string;
+}
+
 /** After a failed request, a peer is not the primary for this long. */
 const BACKOFF_MS = 5_000;
-const SIGNATURE_BYTES = 32;
-/** Signed with each request, so that no other signed message passes as one. */
-const REQUEST = Buffer.from("admin request");
+const NONCE_BYTES = 12;
+/**
+ * The context in which requests are signed, so that no other signed message passes as one. That of a response is the
+ * signature of its request, which the nonce makes unique. So a recorded response is of no use.
+ */
+const REQUEST_CONTEXT = Buffer.from("admin request");
 
 export function throughPeers(node: PeerNode, options: ThroughPeersOptions): PeerCluster {
-  const { transport, peers, secrets = [""], timers } = options;
-  const ownSecret = secrets[0]!;
-  const backoffs = new Map<string, number>();
-  let turn = 0;
-  transport.serve(async (bytes) => {
-    const request = verify<Request>(secrets, REQUEST, bytes);
-    const response = await answer(node, request).then(
-      (value) => ({ value }),
-      (error: unknown) => ({ error: messageOf(error) }),
-    );
-    return sign(ownSecret, bytes.subarray(0, SIGNATURE_BYTES), response);
-  });
-  async function ask<Value>(address: string, request: Request): Promise<Value> {
-    // The response is signed with the request's signature, which is unique. So a recorded response is of no use.
-    const bytes = sign(ownSecret, REQUEST, { ...request, nonce: drawBytes(12).toString("hex") });
-    try {
-      const response = await transport.request(address, bytes);
-      const context = bytes.subarray(0, SIGNATURE_BYTES);
-      const { value, error } = verify<{ value: Value; error?: string }>(secrets, context, response);
-      if (error !== undefined) throw new Error(error);
-      backoffs.delete(address);
-      return value;
-    } catch (cause) {
-      backoffs.set(address, timers.now() + BACKOFF_MS);
-      throw new Error(`peer ${address}: ${messageOf(cause)}`, { cause });
-    }
-  }
-  const replicaOf = (address: string): LogReplica => ({
+  const { peers } = options;
+  const link = new PeerRequests(options);
+  link.serve((request) => handle(node, request));
+
+  const replicaAt = (address: string): LogReplica => ({
     name: address,
-    read: (known, after) => ask(address, { kind: "read", known, after }),
-    write: (write) => ask(address, { kind: "write", write }),
+    read: (known, after) => link.send(address, { kind: "read", known, after }),
+    write: (write) => link.send(address, { kind: "write", write }),
   });
-  const listReachable = () =>
-    peers()
-      .flatMap((peer) => (peer.state === "reachable" ? peer.address : []))
-      .sort();
-  /** Returns undefined if this node is the primary. */
-  const findPrimary = () => {
-    for (const [address, endMs] of backoffs) if (endMs <= timers.now()) backoffs.delete(address);
-    return listReachable().find((address) => address < transport.address && !backoffs.has(address));
-  };
+
+  let round = 0;
   return {
     primary() {
-      const address = findPrimary();
-      return address === undefined ? node.replica : replicaOf(address);
+      const address = link.findPrimary();
+      return address === undefined ? node.replica : replicaAt(address);
     },
-    claims: primaryClaims(node, findPrimary, ask),
     next() {
-      const all = listReachable();
-      turn += 1;
-      return all.length === 0 ? undefined : replicaOf(all[turn % all.length]!);
+      const addresses = link.listReachable();
+      round += 1;
+      const address = addresses[round % addresses.length];
+      return address === undefined ? undefined : replicaAt(address);
     },
-    reports: () => askAll(peers(), (address) => ask(address, { kind: "report" })),
+    claims: claimsOfPrimary(node, link),
+    reports: () => link.sendToAll(peers(), { kind: "report" }),
     peerSteps(page, skipped) {
       const asked = peers().filter(({ address }) => !skipped.has(address));
-      return askAll(asked, (address) => ask(address, { kind: "steps", page }));
+      return link.sendToAll(asked, { kind: "steps", page });
     },
     close: async () => undefined,
   };
 }
 
-async function askAll<Value>(
-  peers: ReturnType<ThroughPeersOptions["peers"]>,
-  ask: (address: string) => Promise<Value>,
-): Promise<PeerAnswers<Value>> {
-  const expected = peers.filter(({ state }) => state !== "left");
-  const answers = expected.map(async ({ address, state }) => {
-    const value = state === "reachable" ? await ask(address).catch(() => undefined) : undefined;
-    return [address, value] as const;
-  });
-  return new Map(await Promise.all(answers));
+async function handle(node: PeerNode, request: Request): Promise<unknown> {
+  switch (request.kind) {
+    case "read":
+      return node.replica.read(request.known, request.after);
+    case "write":
+      return node.replica.write(request.write);
+    case "claims":
+      return node.claims(request.text, request.after);
+    case "steps":
+      return node.steps?.(request.page) ?? [];
+    case "report":
+      return node.report();
+    default: {
+      const { kind }: { kind: string } = request;
+      throw new Error(`the request "${kind}" needs a newer version of Tidegate on this peer`);
+    }
+  }
 }
 
-function primaryClaims(
-  node: PeerNode,
-  findPrimary: () => string | undefined,
-  ask: (address: string, request: Request) => Promise<ClaimPage>,
-): ClaimLog {
-  let last: string | undefined;
+function claimsOfPrimary(node: PeerNode, link: PeerRequests): ClaimLog {
+  let lastPrimary: string | undefined;
   return async (text, position) => {
-    const address = findPrimary();
-    // A position means nothing in the log of another node.
-    const after = address === last ? position : 0;
-    const page = await (address
-      ? ask(address, { kind: "claims", text, after })
-      : node.claims(text, after));
-    last = address;
+    // A position means nothing in the log of another node, so a new primary is read from its start.
+    const primary = link.findPrimary();
+    const after = primary === lastPrimary ? position : 0;
+
+    const page =
+      primary === undefined
+        ? await node.claims(text, after)
+        : await link.send<ClaimPage>(primary, { kind: "claims", text, after });
+    lastPrimary = primary;
     return page;
   };
 }
 
-async function answer(node: PeerNode, request: Request): Promise<unknown> {
-  if (request.kind === "read") return node.replica.read(request.known, request.after);
-  if (request.kind === "write") return node.replica.write(request.write);
-  if (request.kind === "claims") return node.claims(request.text, request.after);
-  if (request.kind === "steps") return node.steps?.(request.page) ?? [];
-  if (request.kind === "report") return node.report();
-  const { kind } = request as { kind: string };
-  throw new Error(`the request "${kind}" needs a newer version of Tidegate on this peer`);
-}
+/** Sends and serves signed requests, and remembers which peers have failed to answer. */
+class PeerRequests {
+  readonly #options: ThroughPeersOptions;
+  readonly #secrets: readonly string[];
+  readonly #signingSecret: string;
+  /** By address. */
+  readonly #backoffEndMs = new Map<string, number>();
 
-function signatureOf(secret: string, context: Uint8Array, body: Uint8Array): Buffer {
-  return createHmac("sha256", secret).update(context).update(body).digest();
-}
-
-function sign(secret: string, context: Uint8Array, message: object): Buffer {
-  const body = Buffer.from(JSON.stringify(message));
-  return Buffer.concat([signatureOf(secret, context, body), body]);
-}
-
-function verify<Message>(
-  secrets: readonly string[],
-  context: Uint8Array,
-  bytes: Uint8Array,
-): Message {
-  const body = bytes.subarray(SIGNATURE_BYTES);
-  const hasSigned = (secret: string) =>
-    timingSafeEqual(signatureOf(secret, context, body), bytes.subarray(0, SIGNATURE_BYTES));
-  if (body.length === 0 || !secrets.some(hasSigned)) {
-    throw new Error("the signature is wrong: is peers.secret the same on all nodes?");
+  constructor(options: ThroughPeersOptions) {
+    this.#options = options;
+    // With mutual TLS, messages keep their format, and are signed with the empty secret.
+    this.#secrets = options.secrets ?? [""];
+    this.#signingSecret = this.#secrets[0] ?? "";
   }
-  return JSON.parse(new TextDecoder().decode(body));
+
+  serve(handler: (request: Request) => Promise<unknown>): void {
+    this.#options.transport.serve(async (bytes) => {
+      const request = verify<Request>(this.#secrets, REQUEST_CONTEXT, bytes);
+      const response = await handler(request).then(
+        (value) => ({ value }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
+      return sign(this.#signingSecret, signatureOf(bytes), response);
+    });
+  }
+
+  async send<Value>(address: string, request: Request): Promise<Value> {
+    const { transport, timers } = this.#options;
+    const nonce = drawBytes(NONCE_BYTES).toString("hex");
+    const sent = sign(this.#signingSecret, REQUEST_CONTEXT, { ...request, nonce });
+
+    try {
+      const received = await transport.request(address, sent);
+      const { value, error } = verify<Response<Value>>(this.#secrets, signatureOf(sent), received);
+      if (error !== undefined) throw new Error(error);
+
+      this.#backoffEndMs.delete(address);
+      return value;
+    } catch (cause) {
+      this.#backoffEndMs.set(address, timers.now() + BACKOFF_MS);
+      throw new Error(`peer ${address}: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  /** A peer that is unreachable or fails has undefined as its answer. One that has left is not listed. */
+  async sendToAll<Value>(
+    peers: ReturnType<ThroughPeersOptions["peers"]>,
+    request: Request,
+  ): Promise<PeerAnswers<Value>> {
+    const expected = peers.filter(({ state }) => state !== "left");
+    const answers = expected.map(async ({ address, state }) => {
+      if (state !== "reachable") return [address, undefined] as const;
+      return [address, await this.send<Value>(address, request).catch(() => undefined)] as const;
+    });
+    return new Map<string, Value | undefined>(await Promise.all(answers));
+  }
+
+  /** Lowest address first. */
+  listReachable(): string[] {
+    const reachable = this.#options.peers().filter(({ state }) => state === "reachable");
+    return reachable.map(({ address }) => address).sort();
+  }
+
+  /** Returns undefined if this node is the primary. */
+  findPrimary(): string | undefined {
+    const { transport, timers } = this.#options;
+    for (const [address, endMs] of this.#backoffEndMs) {
+      if (endMs <= timers.now()) this.#backoffEndMs.delete(address);
+    }
+
+    return this.listReachable().find(
+      (address) => address < transport.address && !this.#backoffEndMs.has(address),
+    );
+  }
 }

@@ -5,6 +5,7 @@ import { createPause, nextTick, type Timers } from "tidegate-control/base";
 import { type Database, type Statement, setMeta } from "../database/database.ts";
 import type { CountsClock } from "./counts-clock.ts";
 
+/** Each page is the text of one row, with the counts of many keys. */
 export type Pages = Generator<string, void>;
 
 /** The usual length of a slice. Under overload it grows with the ticks, or saves would fall behind. */
@@ -23,17 +24,16 @@ export interface AppenderOptions {
 }
 
 export class PageAppender {
-  /** The id of the last row, including those that are still unwritten. */
-  lastId = 0;
+  #lastId = 0;
   /** These statements stay if a write fails, so the next one repeats them. */
-  unwritten: Statement[] = [];
+  #unwritten: Statement[] = [];
   readonly #options: AppenderOptions;
   readonly #pause: () => Promise<number>;
   /** The time that was saved with the last write. */
   #stampedMs = 0;
-  /** Infinite while all writes are synced. */
+  /** When the next write must be durable. Infinite while all writes are. */
   #syncAtMs = Infinity;
-  /** The part of a recent tick that background work may take. */
+  /** The time that background work may take in a tick of the event loop, measured by the last flush(). */
   #shareMs = 0;
 
   constructor(options: AppenderOptions) {
@@ -41,16 +41,39 @@ export class PageAppender {
     this.#pause = createPause(options.timers);
   }
 
-  /** Takes pages for one slice of time, and at least one. Call flush() next. */
-  addSlice(pages: Pages, shares = 1): { isDone: boolean; bytes: number } {
+  /** The id of the last row, including those that are still unwritten. */
+  get lastId(): number {
+    return this.#lastId;
+  }
+
+  get hasUnwritten(): boolean {
+    return this.#unwritten.length > 0;
+  }
+
+  continueAfter(lastId: number): void {
+    this.#lastId = lastId;
+  }
+
+  /** Adds a statement to the next flush(). */
+  add(statement: Statement): void {
+    this.#unwritten.push(statement);
+  }
+
+  /**
+   * Adds pages to the next flush() for one slice of time, and at least one.
+   * @param factor lengthens the slice while the event loop is busy.
+   */
+  addSlice(pages: Pages, factor = 1): { isDone: boolean; bytes: number } {
     const { timers } = this.#options;
-    const endMs = timers.now() + Math.max(SLICE_MS, shares * this.#shareMs);
+    const endMs = timers.now() + Math.max(SLICE_MS, factor * this.#shareMs);
+
     let bytes = 0;
     do {
       const page = pages.next();
       if (page.done) return { isDone: true, bytes };
-      this.lastId += 1;
-      this.unwritten.push([INSERT, this.lastId, page.value]);
+
+      this.#lastId += 1;
+      this.add([INSERT, this.#lastId, page.value]);
       bytes += page.value.length;
     } while (timers.now() < endMs);
     return { isDone: false, bytes };
@@ -60,17 +83,32 @@ export class PageAppender {
   async flush(): Promise<void> {
     const { timers, database, clock } = this.#options;
     const times = clock.stamp();
-    const syncs = timers.now() >= this.#syncAtMs;
-    const isIdle =
-      !syncs && this.unwritten.length === 0 && Math.abs(times.savedMs - this.#stampedMs) < IDLE_MS;
-    const statements = isIdle ? [] : [...this.unwritten, setMeta("times", times)];
-    const written = syncs ? database.writeDurably(...statements) : database.write(...statements);
-    // The pause measures one tick of the event loop, which sets the length of the next slice. It must not include the
-    // wait for the disk. We also resume only at the end of a tick, or the next pause would measure just a part of one.
-    [this.#shareMs] = await Promise.all([this.#pause(), written.then(() => nextTick(timers))]);
-    this.unwritten = [];
-    if (isIdle) return;
+    const isSyncDue = timers.now() >= this.#syncAtMs;
+    const isStampRecent = Math.abs(times.savedMs - this.#stampedMs) < IDLE_MS;
+
+    if (!this.hasUnwritten && !isSyncDue && isStampRecent) {
+      // An empty write still makes the database check whether its file was deleted or replaced.
+      await this.#measureTickDuring(database.write());
+      return;
+    }
+
+    const statements = [...this.#unwritten, setMeta("times", times)];
+    await this.#measureTickDuring(
+      isSyncDue ? database.writeDurably(...statements) : database.write(...statements),
+    );
+
+    this.#unwritten = [];
     this.#stampedMs = times.savedMs;
-    this.#syncAtMs = syncs ? Infinity : Math.min(this.#syncAtMs, timers.now() + SYNC_EVERY_MS);
+    this.#syncAtMs = isSyncDue ? Infinity : Math.min(this.#syncAtMs, timers.now() + SYNC_EVERY_MS);
+  }
+
+  /**
+   * Waits for a write. Meanwhile, the pause measures one tick of the event loop, without the wait for the disk. We
+   * resume only at the end of a tick, or the next pause would measure just a part of one.
+   */
+  async #measureTickDuring(write: Promise<void>): Promise<void> {
+    const { timers } = this.#options;
+    const [shareMs] = await Promise.all([this.#pause(), write.then(() => nextTick(timers))]);
+    this.#shareMs = shareMs;
   }
 }

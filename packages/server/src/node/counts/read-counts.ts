@@ -14,12 +14,15 @@ const SELECT = "SELECT id, page, checksum = crc32(page) AS isIntact FROM counts 
 export async function readCounts(database: Database, read: (page: string) => void) {
   let fault: string | undefined;
   let lastId = 0;
+
   const readNext = () =>
     database.read<Row>(`${SELECT} id > ? ORDER BY id LIMIT 64`, lastId).catch((error) => {
       fault ??= messageOf(error);
       return readAroundDamage(database, lastId);
     });
-  for (let rows = await readNext(); rows.length > 0; ) {
+
+  let rows = await readNext();
+  while (rows.length > 0) {
     lastId = rows.at(-1)!.id;
     // The thread of the database fetches the next rows while this one parses.
     const next = readNext();
@@ -47,6 +50,7 @@ async function readAroundDamage(database: Database, afterId: number): Promise<Ro
       rows.push(row);
     }
   }
+
   const before = await readUntilError("id > ? ORDER BY id", afterId);
   const after = await readUntilError("id < ? ORDER BY id DESC", Infinity);
   return [...before, ...after.reverse()].filter(({ id }) => id > afterId);

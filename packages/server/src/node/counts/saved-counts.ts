@@ -1,5 +1,7 @@
 // The counts of a service without Redis: loads them at the start, saves them twice a second, and reports any problem
 // with that. See docs/design/saved-counts.md.
+//
+// The order of the calls is load(), addGossip() if the node gossips, start() and close().
 
 import type { Clock } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
@@ -37,9 +39,10 @@ export class SavedCounts {
   #fault: string | undefined;
   /** The saved lines of gossip, until it opens. */
   #gossipLines: string[] = [];
-  #watcher: CountsWatcher | undefined;
-  #startMs = 0;
-  #stopTimer: (() => void) | undefined;
+  /** Undefined before start(). */
+  #running:
+    | { readonly watcher: CountsWatcher; readonly startMs: number; readonly stopTimer: () => void }
+    | undefined;
 
   constructor(options: CountsOptions) {
     this.#options = options;
@@ -57,15 +60,18 @@ export class SavedCounts {
   async load(): Promise<void> {
     const { database, logger } = this.#options;
     await this.#compareClock();
+
     const reader = this.store.reader();
     const { lastId, fault } = await readCounts(database, (page) => {
       if (page.startsWith(GOSSIP)) this.#gossipLines.push(page.slice(GOSSIP.length));
       else reader.read(page);
     });
+
     this.#writer.continueAfter(lastId, fault !== undefined);
     this.#fault = fault;
     if (fault !== undefined) await database.copy(".damaged").catch(() => undefined);
-    // The keys of gossip are read later.
+
+    // Gossip parses its lines only later, so its number of keys is unknown here.
     const keys = this.#gossipLines.length > 0 ? undefined : this.store.size;
     if (lastId > 0) logger.info({ file: database.path, keys }, "loaded the counts");
   }
@@ -74,8 +80,9 @@ export class SavedCounts {
   async #compareClock(): Promise<void> {
     const { database, logger } = this.#options;
     const times = await database.readMeta<SaveTimes>("times").catch(() => undefined);
-    const longStop = times && this.clock.beginLoad(times);
+    const longStop = times ? this.clock.beginLoad(times) : undefined;
     if (longStop === undefined) return;
+
     const remedy = await database.copy(".backup").then(
       (backup) => `stop the service, correct the clock, and copy ${backup} to ${database.path}`,
       (error) =>
@@ -86,7 +93,7 @@ export class SavedCounts {
 
   /** Saves the counts of gossip too. Returns those that were loaded. */
   addGossip(lines: SavedLines): string[] {
-    this.#writer.gossip = lines;
+    this.#writer.addGossip(lines);
     return this.#gossipLines;
   }
 
@@ -95,16 +102,19 @@ export class SavedCounts {
     const { timers, database } = this.#options;
     this.#gossipLines = [];
     this.clock.endLoad();
-    this.#watcher = watcher;
-    this.#startMs = timers.now();
+
+    const startMs = timers.now();
     let wasStopping = false;
-    this.#stopTimer = timers.every(SAVE_EVERY_MS, () => {
-      const isStopping = watcher.isStopping();
+    const stopTimer = timers.every(SAVE_EVERY_MS, () => {
       // A successor that sees this mark waits for our last counts.
-      if (isStopping && !wasStopping) void database.setOwner({ isStopping });
+      const isStopping = watcher.isStopping();
+      if (isStopping && !wasStopping) database.setOwner({ isStopping });
       wasStopping = isStopping;
+
       return this.save();
     });
+
+    this.#running = { watcher, startMs, stopTimer };
     this.#report();
   }
 
@@ -116,28 +126,38 @@ export class SavedCounts {
     ),
   );
 
-  /** Call it after the last request. */
+  /** Saves the last counts. Call it after the last request. */
   async close(): Promise<void> {
-    // The first call may join a save that began before the last request, and the second may finish a failed one.
-    if (this.#watcher) await this.save().then(this.save).then(this.save);
-    this.#stopTimer?.();
+    if (this.#running === undefined) return;
+
+    // The first call may only join a save that began before the last request. The second may only finish a failed one.
+    await this.save();
+    await this.save();
+    await this.save();
+    this.#running.stopTimer();
   }
 
   #report(failure?: unknown): void {
+    if (this.#running === undefined) return;
+
     const { timers, database } = this.#options;
-    const isRecent = timers.now() - this.#startMs < DAMAGE_SHOWN_MS;
+    const { watcher, startMs } = this.#running;
+    const isRecent = timers.now() - startMs < DAMAGE_SHOWN_MS;
+
     const problems: string[] = [];
-    if (failure !== undefined)
+    if (failure !== undefined) {
       problems.push(
         `the counts cannot be saved in ${database.path} (${messageOf(failure)}), so a restart would lose them; ` +
           `${remedyFor(failure)}, or set data.counts to false`,
       );
-    if (isRecent && this.#fault)
+    }
+    if (isRecent && this.#fault) {
       problems.push(
         `some counts may be lost, because ${database.path} is damaged (${this.#fault}); the rest was loaded, and a ` +
           "copy of the file was kept with the suffix .damaged",
       );
+    }
     if (isRecent && this.clock.problem) problems.push(this.clock.problem);
-    this.#watcher?.report(problems);
+    watcher.report(problems);
   }
 }

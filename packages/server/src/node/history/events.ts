@@ -1,4 +1,5 @@
-// The events of a range, from the spans of the nodes and the log of changes.
+// Builds the events that the history shows beside its traffic. They come from the log of changes, and from spans. A
+// span is a period that a node has recorded, such as its own lifetime or an outage of Redis.
 
 import { type ChangeLog, MINUTE_MS, type Span } from "tidegate-control";
 import { type Steps, toIso } from "tidegate-control/base";
@@ -10,90 +11,132 @@ const SILENT_MS = 3 * MINUTE_MS;
 const DEPLOYMENT_MS = 2 * MINUTE_MS;
 export const MAX_CHANGES = 200;
 
-interface NodeMove {
+/** The beginning or the end of a node's lifetime. */
+interface Transition {
   readonly atMs: number;
   readonly node: string;
   readonly verb: "started" | "stopped" | "went silent";
 }
 
-/** Up to `knownMs`, `spans` has the latest state of each span. */
+interface EventTimes {
+  /** The start of the range. */
+  readonly fromMs: number;
+  /** Up to this time, the spans have their latest state. */
+  readonly knownMs: number;
+  readonly nowMs: number;
+}
+
+/** Returns the events, and the names of the nodes that went silent: they crashed, or could not write their history. */
 export function findEvents(
   spans: readonly Span[],
-  { fromMs, knownMs, nowMs }: Record<"fromMs" | "knownMs" | "nowMs", number>,
+  { fromMs, knownMs, nowMs }: EventTimes,
 ): { events: HistoryEvent[]; silent: string[] } {
-  const moves: NodeMove[] = [];
+  const sorted = spans.toSorted((a, b) => a.atMs - b.atMs);
+  const transitions = sorted
+    .filter(({ kind }) => kind === "node")
+    .flatMap((lifetime) => findTransitions(lifetime, knownMs))
+    .filter(({ atMs }) => atMs >= fromMs)
+    .sort((a, b) => a.atMs - b.atMs);
+
+  return {
+    events: [...findDeployments(transitions), ...findIncidents(sorted, nowMs)],
+    silent: transitions.filter(({ verb }) => verb === "went silent").map(({ node }) => node),
+  };
+}
+
+function hasEnded({ isOver, seenMs }: Span, knownMs: number): boolean {
+  return isOver || seenMs < knownMs - SILENT_MS;
+}
+
+function findTransitions(lifetime: Span, knownMs: number): Transition[] {
+  const { node, atMs, seenMs, isOver } = lifetime;
+  const start: Transition = { atMs, node, verb: "started" };
+  if (!hasEnded(lifetime, knownMs)) return [start];
+  return [start, { atMs: seenMs, node, verb: isOver ? "stopped" : "went silent" }];
+}
+
+/** Returns the reloads, losses and outages. Several nodes see the same outage, so overlapping ones are merged. */
+function findIncidents(sortedSpans: readonly Span[], nowMs: number): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   let outage: HistoryEvent | undefined;
-  for (const span of spans.toSorted((a, b) => a.atMs - b.atMs)) {
-    const { kind, node, reason, isOver, seenMs } = span;
+
+  for (const span of sortedSpans) {
+    const { kind, node, reason } = span;
     const at = toIso(span.atMs);
-    // The end of an outage may be in a step after the range.
-    const isPast = seenMs < (kind === "outage" ? nowMs : knownMs) - SILENT_MS;
-    const until = isOver || isPast ? toIso(seenMs) : undefined;
+
     if (kind === "reload") {
       events.push({ at, kind, node, text: `Node ${node} applied a new configuration.` });
     } else if (kind === "loss") {
       events.push({ at, kind, node, text: `Node ${node} found that counts were lost: ${reason}.` });
-    } else if (kind === "node") {
-      moves.push({ atMs: span.atMs, node, verb: "started" });
-      if (until) moves.push({ atMs: seenMs, node, verb: isOver ? "stopped" : "went silent" });
-    } else if (outage !== undefined && at <= (outage.until ?? at)) {
-      // Several nodes see the same outage.
-      outage.node = undefined;
-      outage.until = until && outage.until && (until > outage.until ? until : outage.until);
-    } else {
-      outage = {
-        at,
-        until,
-        kind,
-        node,
-        text: `Redis did not answer${reason ? `: ${reason}` : ""}.`,
-      };
-      events.push(outage);
+    } else if (kind !== "node") {
+      // The end of an outage may be recorded after the range, so its silence is measured up to the present.
+      const until = hasEnded(span, nowMs) ? toIso(span.seenMs) : undefined;
+      if (outage !== undefined && at <= (outage.until ?? at)) {
+        outage.node = undefined;
+        outage.until = laterEnd(outage.until, until);
+      } else {
+        const text = reason ? `Redis did not answer: ${reason}.` : "Redis did not answer.";
+        outage = { at, until, kind, node, text };
+        events.push(outage);
+      }
     }
   }
-  const shown = moves.filter(({ atMs }) => atMs >= fromMs).sort((a, b) => a.atMs - b.atMs);
-  const silent = shown.filter(({ verb }) => verb === "went silent").map(({ node }) => node);
-  return { events: [...findDeployments(shown), ...events], silent };
+  return events;
 }
 
-function* findDeployments(moves: readonly NodeMove[]): Generator<HistoryEvent> {
-  // The process of an application is named "shop@host:pid".
-  for (const [application, rest] of Map.groupBy(moves, ({ node }) => /^(.+?)@/.exec(node)?.[1])) {
-    while (rest.length > 0) {
-      const last = rest.findIndex(
-        ({ atMs }, index) => (rest[index + 1]?.atMs ?? Infinity) - atMs > DEPLOYMENT_MS,
-      );
-      const group = rest.splice(0, last + 1);
-      const { atMs, node, verb } = group[0]!;
-      const counts = Array.from(
-        Map.groupBy(group, (move) => move.verb),
-        ([done, { length }]) => `${length} ${done}`,
-      );
-      const event = { at: toIso(atMs), kind: "node" } as const;
-      if (group.length === 1) yield { ...event, node, text: `Node ${node} ${verb}.` };
-      else
-        yield {
-          ...event,
-          text: `${application ? `Processes of ${application}` : "Nodes"}: ${counts.join(", ")}.`,
-        };
-    }
+/** Undefined stands for an end that has not come yet. */
+function laterEnd(first: string | undefined, second: string | undefined): string | undefined {
+  if (first === undefined || second === undefined) return undefined;
+  return first > second ? first : second;
+}
+
+/** Makes one event of the transitions of an application, or of the services, that follow each other closely. */
+function findDeployments(transitions: readonly Transition[]): HistoryEvent[] {
+  // The process of an application is named "shop@host:pid". The name of a service has no "@".
+  const applicationOf = ({ node }: Transition) => /^(?<name>.+?)@/.exec(node)?.groups?.name;
+
+  return [...Map.groupBy(transitions, applicationOf)].flatMap(([application, group]) =>
+    splitAtPauses(group).map((deployment) => describeDeployment(deployment, application)),
+  );
+}
+
+type Deployment = [Transition, ...Transition[]];
+
+function splitAtPauses(transitions: readonly Transition[]): Deployment[] {
+  const deployments: Deployment[] = [];
+  let previousMs = -Infinity;
+  for (const transition of transitions) {
+    if (transition.atMs - previousMs > DEPLOYMENT_MS) deployments.push([transition]);
+    else deployments.at(-1)?.push(transition);
+    previousMs = transition.atMs;
   }
+  return deployments;
 }
 
-/** Returns the changes that arrived last, at most MAX_CHANGES. */
+function describeDeployment(deployment: Deployment, application: string | undefined): HistoryEvent {
+  const { atMs, node, verb } = deployment[0];
+  const at = toIso(atMs);
+  if (deployment.length === 1) return { at, kind: "node", node, text: `Node ${node} ${verb}.` };
+
+  const byVerb = Map.groupBy(deployment, (transition) => transition.verb);
+  const totals = Array.from(byVerb, ([action, group]) => `${group.length} ${action}`);
+  const subject = application ? `Processes of ${application}` : "Nodes";
+  return { at, kind: "node", text: `${subject}: ${totals.join(", ")}.` };
+}
+
+/** Returns an event for each change in the range. Of more than MAX_CHANGES, it keeps those that arrived last. */
 export function* changesIn(
   { changes }: ChangeLog,
   { from, to }: { readonly from: string; readonly to: string },
-  isShown: (policy: string) => boolean,
-  namesKeys: boolean,
+  { isShown, showsKeys }: { isShown: (policy: string) => boolean; showsKeys: boolean },
 ): Steps<HistoryEvent[]> {
   const events: HistoryEvent[] = [];
   for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
     const { at, policy, key, summary, author, revision } = changes[index]!;
     if (at >= from && at < to && isShown(policy)) {
-      const part = key === undefined ? "" : `${namesKeys ? key : "a key"} in `;
-      const text = `User ${author} changed ${part}${policy}: ${summary} (#${revision}).`;
+      const keyName = showsKeys ? key : "a key";
+      const target = key === undefined ? policy : `${keyName} in ${policy}`;
+      const text = `User ${author} changed ${target}: ${summary} (#${revision}).`;
       events.push({ at, kind: "change", policy, text });
     }
     yield;

@@ -28,12 +28,14 @@ interface HistoryOptions extends Omit<RecorderOptions, "settings" | "store"> {
 export function openHistory(options: HistoryOptions): Recorder | undefined {
   const { configuration, shared, database, timers, logger } = options;
   const settings = { ...HISTORY_DEFAULTS, ...configuration.history };
+
   const keepMs = settings.enabled ? settings.keep : Number.NEGATIVE_INFINITY;
   const isExpired = (name: string) => expiryOf(name, keepMs) <= toMs(timers.timestamp());
   const warn = (error: unknown) =>
     logger.warn({ reason: messageOf(error) }, "cannot delete old history");
   if (database) removeExpired(database, isExpired).catch(warn);
   if (!settings.enabled) return undefined;
+
   const store =
     shared ?? (database ? stepsInDatabase(database, isExpired) : stepsInMemory(isExpired));
   // A dashboard only reads. Otherwise a closed laptop would go down in the history as an outage and a gap.

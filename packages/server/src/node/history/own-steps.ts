@@ -1,4 +1,5 @@
-// Where a node without Redis keeps its steps: in its database, or in its memory if it has none.
+// Where a node without Redis keeps its history: in its database, or else in its memory. A step is the traffic of one
+// interval. Only this node writes here, so a swap never fails.
 
 import type { StepStore } from "tidegate-control";
 import type { Database, Statement } from "../database/database.ts";

@@ -1,4 +1,5 @@
-// The limits of `explain` for a policy of an application. The numbers of this node may not be those of its processes.
+// Qualifies an explanation if its policy is from the code of an application. This node only reads the application's
+// Redis, so its numbers may differ from those that the application's processes see.
 
 import type { PublishedPolicy } from "tidegate-control";
 import { listFirstNames } from "../../base/words.ts";
@@ -10,29 +11,24 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   const { policies } = node.control;
   const published = policies.published.get(explanation.policy);
   if (published === undefined) return explanation;
+
   const names = listFirstNames(published.applications);
   const code = policies.codeOf(explanation.policy);
   if (code === undefined) {
     const note = `This policy is from the configuration file. The one in the code of ${names} may differ.`;
     return { ...explanation, freshness: `${explanation.freshness} ${note}` };
   }
+
   const reach = code.isRunning
     ? `Blocks and other changes apply only to the processes of ${names} that have joined.`
     : `No process of ${names} is connected, but blocks and other changes apply as soon as one joins.`;
   const doubt = findDoubt(node, code, explanation);
-  if (doubt === undefined)
+  if (doubt === undefined) {
     return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
-  const {
-    allowed,
-    limitName,
-    retryAfterMs,
-    allowedAt,
-    onlyHeld,
-    isUnused,
-    estimated,
-    source,
-    ...known
-  } = explanation;
+  }
+
+  // All fields of the decision are left out.
+  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, isUnused, estimated, source, ...known } = explanation;
   return {
     ...known,
     summary: `Unknown: ${doubt}.`,
@@ -43,25 +39,36 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   };
 }
 
+/** Returns why this node cannot tell the application's decision; undefined if it can. */
 function findDoubt(
   { control, configuration }: ServiceNode,
   code: PublishedPolicy,
   { policy, override, source }: Explanation,
 ): string | undefined {
+
   const { coordination, definition } = control.policies.byName.get(policy)!;
+
   // Code cannot lift the block of an operator.
   if (override?.blocked && override.origin) return undefined;
   if (code.differs) return "the nodes have different versions of this policy";
-  if (code.setsOverrides)
+  if (code.setsOverrides) {
     return "the code calls setOverride() or addGrant(), and may give this key other limits";
+  }
+
+  // Such an override decides without any count.
   if (override?.blocked || override?.unlimited) return undefined;
-  if (coordination === "local" || coordination === "gossip")
+
+  if (coordination === "local" || coordination === "gossip") {
     return `the counts are in the memory of the application (coordination ${coordination})`;
-  if (code.hasHashTag)
+  }
+  if (code.hasHashTag) {
     return "only the application can locate the counts, because its store has a hashTag";
-  if (definition.regions && code.regions.some((region) => region !== configuration.region))
+  }
+  if (definition.regions && code.regions.some((region) => region !== configuration.region)) {
     return "the limits depend on the region, and a process is in a different region from this node";
-  if (source !== "store" && source !== "credit")
+  }
+  if (source !== "store" && source !== "credit") {
     return "this node cannot read the counts from Redis now";
+  }
   return undefined;
 }

@@ -1,10 +1,11 @@
-// Pages of the overrides and of the changes. Each searches all of them, in slices.
+// Searches the overrides or the changes, and returns one page of the matches. There may be 100,000 items, so a search
+// yields after each one, and its caller lets requests run in between.
 
 import type { OverrideOptions } from "tidegate";
 import { type Change, type ChangeLog, inOrder, type LivePolicy } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 
-interface Found<Item> {
+interface Page<Item> {
   readonly items: Item[];
   /** Number of matches on all pages. */
   readonly total: number;
@@ -14,28 +15,39 @@ interface Found<Item> {
 interface Search<Cursor> {
   /** A string to find, in any case; "" matches all. */
   readonly search: string;
+  /** The last item of the previous page. */
   readonly after: Cursor | undefined;
   readonly limit: number;
 }
 
 /** Returns the overrides that have not ended. */
 export function* overridesAt({ overrides }: LivePolicy, nowMs: number): Generator<OverrideOptions> {
-  for (const { options, untilUs } of overrides.entries())
+  for (const { options, untilUs } of overrides.entries()) {
     if (untilUs > 1_000 * nowMs) yield options;
+  }
 }
 
-/** By key. The search finds a part of a key or of a plan's name, and the words "blocked" and "unlimited". */
+/** Sorted by key. The search finds a part of a key or of a plan's name, or else the words "blocked" and "unlimited". */
 export function pageOfOverrides(
   all: Iterable<OverrideOptions>,
   { search, after, limit }: Search<string>,
-): Steps<Found<OverrideOptions>> {
-  const isKind = /^(blocked|unlimited)$/i.test(search);
-  const searchedFieldsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) =>
-    isKind ? [blocked ? "blocked" : unlimited ? "unlimited" : undefined] : [key, plan];
-  const order = (a: OverrideOptions, b: OverrideOptions) =>
-    a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
+): Steps<Page<OverrideOptions>> {
+  const searchesEffect = /^(blocked|unlimited)$/i.test(search);
+  const searchedFieldsOf = (override: OverrideOptions) =>
+    searchesEffect ? [effectOf(override)] : [override.key, override.plan];
+
   const cursor = after === undefined ? undefined : { key: after };
-  return findPage(all, searchedFieldsOf, order, { search, after: cursor, limit });
+  return findPage(all, searchedFieldsOf, compareKeys, { search, after: cursor, limit });
+}
+
+function effectOf({ blocked, unlimited }: OverrideOptions): string | undefined {
+  if (blocked) return "blocked";
+  return unlimited ? "unlimited" : undefined;
+}
+
+function compareKeys(a: OverrideOptions, b: OverrideOptions): number {
+  if (a.key === b.key) return 0;
+  return a.key < b.key ? -1 : 1;
 }
 
 /** Newest first. */
@@ -43,7 +55,7 @@ export function pageOfChanges(
   log: ChangeLog,
   isShown: (change: Change) => boolean,
   search: Search<Change>,
-): Steps<Found<Change>> {
+): Steps<Page<Change>> {
   const searchedFieldsOf = (change: Change) =>
     isShown(change)
       ? [change.policy, change.key, change.author, change.caller, change.reason, change.summary]
@@ -57,24 +69,51 @@ function* findPage<Item>(
   searchedFieldsOf: (item: Item) => (string | undefined)[],
   order: (a: Item, b: Item) => number,
   { search, after, limit }: Search<Item>,
-): Steps<Found<Item>> {
+): Steps<Page<Item>> {
   const wanted = search.toLowerCase();
   const matches = (text: string | undefined) =>
     text !== undefined && (wanted === "" || text.toLowerCase().includes(wanted));
-  let items: Item[] = [];
+
+  const page = new SmallestItems(limit, order);
   let total = 0;
-  let later = 0;
-  let last: Item | undefined;
+  let afterCursor = 0;
   for (const item of all) {
     yield;
     if (!searchedFieldsOf(item).some(matches)) continue;
+
     total += 1;
-    if (after !== undefined && order(item, after) <= 0) continue;
-    later += 1;
-    if (last === undefined || order(item, last) < 0) items.push(item);
-    if (items.length < 2 * limit) continue;
-    items = items.sort(order).slice(0, limit);
-    last = items.at(-1);
+    if (after === undefined || order(item, after) > 0) {
+      afterCursor += 1;
+      page.add(item);
+    }
   }
-  return { items: items.sort(order).slice(0, limit), total, hasMore: later > limit };
+  return { items: page.sorted(), total, hasMore: afterCursor > limit };
+}
+
+/** Keeps the smallest of many items. One sort of them all would block the event loop, so it sorts a few at a time. */
+class SmallestItems<Item> {
+  readonly #limit: number;
+  readonly #order: (a: Item, b: Item) => number;
+  #candidates: Item[] = [];
+  /** We have enough items up to this one, so no larger one is needed. */
+  #cutoff: Item | undefined;
+
+  constructor(limit: number, order: (a: Item, b: Item) => number) {
+    this.#limit = limit;
+    this.#order = order;
+  }
+
+  add(item: Item): void {
+    if (this.#cutoff !== undefined && this.#order(item, this.#cutoff) >= 0) return;
+
+    this.#candidates.push(item);
+    if (this.#candidates.length >= 2 * this.#limit) {
+      this.#candidates = this.sorted();
+      this.#cutoff = this.#candidates.at(-1);
+    }
+  }
+
+  sorted(): Item[] {
+    return this.#candidates.toSorted(this.#order).slice(0, this.#limit);
+  }
 }

@@ -12,26 +12,27 @@ import {
 } from "tidegate-control";
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
+/** @param name must be that of a policy in force. */
 export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
   const { definition, change, overrides, coordination } = policies.byName.get(name)!;
-  const { limits, plans } = definition;
+  const plans = Object.entries(definition.plans ?? {});
+
+  // The empty name stands for requests without a plan.
+  const planNames = ["", ...plans.map(([plan]) => plan)];
+  const baseLimits = planNames.map((plan) => [plan, writtenLimits(name, definition, { plan })]);
+  const planSummaries = plans.map(([plan, limits]) => [plan, summarizeLimits(limits)]);
+
+  // A change of a policy from the file has only the edits. A new policy has a whole definition.
+  const edits = change?.after && "edits" in change.after ? change.after : undefined;
+
   return {
     name,
     coordination,
     definition,
-    summary: summarizeLimits(limits),
-    difference: change?.after && "edits" in change.after ? summarizeEdits(change.after) : undefined,
-    baseLimits: Object.fromEntries(
-      ["", ...Object.keys(plans ?? {})].map((plan) => [
-        plan,
-        writtenLimits(name, definition, { plan }),
-      ]),
-    ),
-    planSummaries:
-      plans &&
-      Object.fromEntries(
-        Object.entries(plans).map(([plan, planLimits]) => [plan, summarizeLimits(planLimits)]),
-      ),
+    summary: summarizeLimits(definition.limits),
+    difference: edits ? summarizeEdits(edits) : undefined,
+    baseLimits: Object.fromEntries(baseLimits),
+    planSummaries: definition.plans ? Object.fromEntries(planSummaries) : undefined,
     origin: originOf(change),
     code: showCode(policies, name),
     overrideCount: overrides.size,
@@ -44,19 +45,22 @@ export function showOverride(
   override: OverrideOptions,
 ): OverrideEntry {
   const change = policies.findChange(name, override.key);
+  const pinsPlan = change?.kind === "override" && change.after !== null && "plan" in change.after;
   return {
     key: override.key,
     ...defineOverride(override),
     summary: summarizeOverride(override, name, policies.byName.get(name)?.definition),
-    pinsPlan: (change?.kind === "override" && "plan" in change.after!) || undefined,
+    pinsPlan: pinsPlan ? true : undefined,
     origin: originOf(change),
     code: showCode(policies, name),
   };
 }
 
+/** Names the applications whose code defines a policy. Undefined for any other policy. */
 export function showCode(policies: LivePolicies, name: string): PolicyEntry["code"] {
   const code = policies.codeOf(name);
-  return code && { applications: [...code.applications], isRunning: code.isRunning };
+  if (code === undefined) return undefined;
+  return { applications: [...code.applications], isRunning: code.isRunning };
 }
 
 function originOf(change: Change | undefined): Origin | undefined {

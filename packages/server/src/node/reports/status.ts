@@ -1,4 +1,5 @@
-// The status of all nodes: each reports its own, and the node that is asked adds them up.
+// Builds the status of the whole service for the dashboard. Each node writes a report of its state and its last minute
+// of traffic. The node that is asked adds them up, and explains in sentences why the service is degraded, if it is.
 
 import { messageOf } from "tidegate/internal/platform";
 import {
@@ -11,7 +12,12 @@ import {
 } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
-import { type ClusterStatus, type NodeStatus, nodeStatus } from "../resources.ts";
+import {
+  type ClusterStatus,
+  type NodeStatus,
+  nodeStatus,
+  type PolicyTraffic,
+} from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { needsStore } from "../store/store-settings.ts";
 import { showTraffic } from "./show-traffic.ts";
@@ -21,74 +27,100 @@ type IsShown = (policy: string) => boolean;
 /** Returns the status as a caller may see it. */
 export type StatusView = (isShown: IsShown) => ClusterStatus;
 
+interface Reports {
+  readonly reports: readonly NodeReport[];
+  /** The nodes that sent no report. */
+  readonly unknownNodes: string[];
+  /** Sentences about reports that could not be used. */
+  readonly failures: readonly string[];
+}
+
 export async function collectStatus(node: ServiceNode): Promise<StatusView> {
-  const degraded: string[] = [];
+  const collected = await collectReports(node);
+  const nodes = collected.reports
+    .map(({ status }) => keepKnownFields(status))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const traffic = await sumTraffic(node, collected.reports);
+  const nodeProblems = describeNodeProblems(collected, nodes);
+
+  const common = {
+    node: node.name,
+    deployment: nameDeployment(node),
+    awaitsApplications: node.configuration.applications && traffic.length === 0,
+    servesExamples: node.servesExamples,
+    nodes,
+    unknownNodes: collected.unknownNodes,
+  };
+
+  return (isShown) => {
+    const shown = traffic.filter(({ policy }) => isShown(policy));
+    const cutOff = nodes.filter(({ readiness }) => hasOutage(readiness));
+    const outage =
+      cutOff.length > 0
+        ? describeOutage(node, { nodes, cutOff }, isShown)
+        : describeRecentOutage(shown);
+    return { ...common, degraded: [...outage, ...nodeProblems], traffic: shown };
+  };
+}
+
+async function collectReports(node: ServiceNode): Promise<Reports> {
   const reports: NodeReport[] = [];
   const unknownNodes: string[] = [];
+  const failures: string[] = [];
   const pauseIfDue = createSlicer(node.timers);
+
   try {
-    for (const [name, text] of await node.otherReports()) {
-      if (text === undefined) unknownNodes.push(name);
-      else {
-        const report: NodeReport = JSON.parse(text);
-        if ((report.format ?? 0) <= REPORT_FORMAT) reports.push(report);
-        else
-          degraded.push(`Node ${name} is left out, because it runs a newer version of Tidegate.`);
+    for (const [name, json] of await node.otherReports()) {
+      const report: NodeReport | undefined = json === undefined ? undefined : JSON.parse(json);
+      if (report === undefined) {
+        unknownNodes.push(name);
+      } else if (report.format > REPORT_FORMAT) {
+        failures.push(`Node ${name} is left out, because it runs a newer version of Tidegate.`);
+      } else {
+        reports.push(report);
       }
       await pauseIfDue();
     }
   } catch (error) {
-    degraded.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);
+    failures.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);
   }
+
   reports.push(await node.report());
-  const nodes = reports
-    .map(({ status }) => keepKnownFields(status))
-    .sort((a, b) => (a.name < b.name ? -1 : 1));
-  const tallies = Map.groupBy(
-    reports.flatMap((report) => report.tallies),
-    (tally) => tally.policy,
-  );
+  return { reports, unknownNodes, failures };
+}
+
+function sumTraffic(node: ServiceNode, reports: readonly NodeReport[]): Promise<PolicyTraffic[]> {
+  const tallies = reports.flatMap((report) => report.tallies);
+  const byPolicy = Map.groupBy(tallies, (tally) => tally.policy);
   const steps = mapSteps([...node.control.policies.byName.keys()], (policy) =>
-    showTraffic(addTallies(tallies.get(policy) ?? [emptyTally(policy)])),
+    showTraffic(addTallies(byPolicy.get(policy) ?? [emptyTally(policy)])),
   );
-  const traffic = await inSlices(steps, node.timers);
-  if (unknownNodes.length > 0)
-    degraded.push(
-      `The state and traffic of ${listFirstNames(unknownNodes)} are unknown: no reports are arriving.`,
-    );
+  return inSlices(steps, node.timers);
+}
+
+function describeNodeProblems(
+  { reports, unknownNodes, failures }: Reports,
+  nodes: readonly NodeStatus[],
+): string[] {
+  const problems = [...failures];
+  if (unknownNodes.length > 0) {
+    const names = listFirstNames(unknownNodes);
+    problems.push(`The state and traffic of ${names} are unknown: no reports are arriving.`);
+  }
+
   for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
-    degraded.push(
+    problems.push(
       `Node ${status.name} is overloaded: in the last minute, it denied calls without checking their limits.`,
     );
   }
+
   const withFiles = nodes.filter(
     ({ application, fileHash }) => !application && fileHash !== NO_POLICIES,
   );
   if (new Set(withFiles.map(({ fileHash }) => fileHash)).size > 1) {
-    degraded.push("The nodes have different policies in their files.");
+    problems.push("The nodes have different policies in their files.");
   }
-  const awaitsApplications = node.configuration.applications && traffic.length === 0;
-  const common = {
-    node: node.name,
-    deployment: nameDeployment(node),
-    awaitsApplications,
-    servesExamples: node.servesExamples,
-    nodes,
-    unknownNodes,
-  };
-  return (isShown) => {
-    const shown = traffic.filter(({ policy }) => isShown(policy));
-    const outage = describeOutage(node, nodes, isShown);
-    const affected = shown
-      .filter((tally) => tally.degraded > 0)
-      .map(({ policy }) => `\`${policy}\``);
-    if (outage.length === 0 && affected.length > 0) {
-      outage.push(
-        `In the last minute, ${listFirstNames(affected)} answered some requests without Redis.`,
-      );
-    }
-    return { ...common, degraded: [...outage, ...degraded], traffic: shown };
-  };
+  return problems;
 }
 
 /** Another version may report other fields, which this one cannot filter by the caller's permissions. */
@@ -102,56 +134,73 @@ function keepKnownFields(status: NodeStatus): NodeStatus {
 function nameDeployment({ control: { policies, changes } }: ServiceNode): string {
   const { home, secret } = changes.log;
   if (changes.guard.isForeign) return "unknown deployment";
+
   const applications = new Set(
     [...policies.published.values()].flatMap((code) => code.applications),
   );
+  // `home` is the URL of Redis and the key prefix. The scheme and the default prefix tell the reader nothing.
   const redis = home?.replace(/^.*?:\/\/| tidegate$/g, "");
   return [listFirstNames([...applications].sort()), redis, digestOf(secret)]
     .filter(Boolean)
     .join(" · ");
 }
 
-/** The effect of each onStoreFailure, for one policy and for several. */
+/** The effect of each onStoreFailure. */
 const EFFECTS = {
-  allow: ["allows all requests", "allow all requests"],
-  deny: ["denies all requests", "deny all requests"],
-  local: ["is counted by each node alone", "are counted by each node alone"],
-  share: ["is divided among the nodes", "are divided among the nodes"],
-} as const;
+  allow: { singular: "allows all requests", plural: "allow all requests" },
+  deny: { singular: "denies all requests", plural: "deny all requests" },
+  local: { singular: "is counted by each node alone", plural: "are counted by each node alone" },
+  share: { singular: "is divided among the nodes", plural: "are divided among the nodes" },
+};
 
-/** Returns the effect of an outage of Redis, and then its causes. Empty if there is no outage. */
+/** Returns the effect of an outage of Redis, and then its causes. `cutOff` has the nodes that cannot reach Redis. */
 function describeOutage(
   node: ServiceNode,
-  nodes: readonly NodeStatus[],
+  { nodes, cutOff }: Record<"nodes" | "cutOff", readonly NodeStatus[]>,
   isShown: IsShown,
 ): string[] {
-  const cut = nodes.filter(({ readiness }) => hasOutage(readiness));
-  if (cut.length === 0) return [];
-  const circuits = cut.flatMap(({ readiness }) => readiness.circuits);
-  const open = circuits.filter(({ state }) => state !== "closed");
-  const times = open.map(({ since }) => since);
-  if (node.storeWatch.state === "unavailable") times.push(node.storeWatch.since);
-  const since = times.length > 0 ? ` since ${times.sort()[0]}` : "";
-  const shards = [...new Set(open.map((circuit) => circuit.node))];
-  const isPart = !shards.includes("") && shards.length > 0;
-  const where =
-    cut.length < nodes.length ? ` for ${listFirstNames(cut.map(({ name }) => name))}` : "";
-  const what = isPart ? `Redis at ${listFirstNames(shards)}` : "Redis";
-  const stored = [...node.control.policies.byName].filter(
+  const openCircuits = cutOff
+    .flatMap(({ readiness }) => readiness.circuits)
+    .filter(({ state }) => state !== "closed");
+
+  const startTimes = openCircuits.map(({ since }) => since);
+  if (node.storeWatch.state === "unavailable") startTimes.push(node.storeWatch.since);
+  const since = startTimes.length > 0 ? ` since ${startTimes.sort()[0]}` : "";
+
+  const names = cutOff.map(({ name }) => name);
+  const forNodes = cutOff.length < nodes.length ? ` for ${listFirstNames(names)}` : "";
+  const effects = describeEffects(node, isShown);
+
+  // Each shard of a Cluster has a circuit with its address. A single server has one without a name.
+  const shards = [...new Set(openCircuits.map((circuit) => circuit.node))];
+  const isPartial = shards.length > 0 && !shards.includes("");
+  const headline = isPartial
+    ? `Redis at ${listFirstNames(shards)} is down${forNodes}${since}. For its keys, ${effects}.`
+    : `Redis is down${forNodes}${since}: ${effects}.`;
+
+  const causes = cutOff.map(({ readiness }) => `Cause: ${readiness.reason ?? "no answer"}.`);
+  return [headline, ...new Set(causes)];
+}
+
+/** For example: "`api` allows all requests; `login` denies all requests". */
+function describeEffects({ control }: ServiceNode, isShown: IsShown): string {
+  const affected = [...control.policies.byName].filter(
     ([name, { coordination }]) => isShown(name) && needsStore(coordination),
   );
-  const byMode = Map.groupBy(stored, ([, { definition }]): string =>
+  const byMode = Map.groupBy(affected, ([, { definition }]): string =>
     definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow"),
   );
-  const effects = Object.entries(EFFECTS).flatMap(([mode, [singular, several]]) => {
-    const names = byMode.get(mode)?.map(([name]) => `\`${name}\``) ?? [];
-    return names.length === 0
-      ? []
-      : `${listFirstNames(names)} ${names.length > 1 ? several : singular}`;
+
+  const effects = Object.entries(EFFECTS).flatMap(([mode, { singular, plural }]) => {
+    const names = byMode.get(mode)?.map(([name]) => `\`${name}\``);
+    if (names === undefined) return [];
+    return `${listFirstNames(names)} ${names.length > 1 ? plural : singular}`;
   });
-  const effect = effects.join("; ") || "no policy uses it";
-  return [
-    `${what} is down${where}${since}${isPart ? ". For its keys," : ":"} ${effect}.`,
-    ...new Set(cut.map(({ readiness }) => `Cause: ${readiness.reason ?? "no answer"}.`)),
-  ];
+  return effects.join("; ") || "no policy uses it";
+}
+
+function describeRecentOutage(traffic: readonly PolicyTraffic[]): string[] {
+  const names = traffic.filter(({ degraded }) => degraded > 0).map(({ policy }) => `\`${policy}\``);
+  if (names.length === 0) return [];
+  return [`In the last minute, ${listFirstNames(names)} answered some requests without Redis.`];
 }

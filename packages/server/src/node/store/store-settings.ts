@@ -1,4 +1,4 @@
-// The settings of the store: memory or a Redis, and how nodes share their counts.
+// The settings of the store, which is memory or a Redis, and of the coordination: the way in which nodes share a count.
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -38,21 +38,25 @@ const SHARED_STORE = "such as store: redis://127.0.0.1:6379";
 
 function validateStore(field: string, value: unknown): string {
   if (value === "memory") return value;
+
   if (typeof value !== "string" || !value.includes(":")) {
     const remedy = didYouMean(value, ["memory"]);
     throw invalid({ path: [field], expected: STORES, got: show(value), remedy });
   }
-  const database = /^\s*(postgres|sqlite)/i.exec(value)?.[1]?.toLowerCase();
+
+  const database = /^\s*(?<kind>postgres|sqlite)/i.exec(value)?.groups?.kind?.toLowerCase();
   if (database !== undefined) {
     const wrong = `cannot be a database: only the library has that store, in "tidegate/${database}"`;
     const remedy = "use Redis, or use memory, which the service can save to disk";
     throw invalid({ path: [field], wrong, remedy });
   }
+
+  // This throws if the URL is invalid.
   parseRedisUrl(value);
   return value.trim();
 }
 
-const tls = {
+const tlsEntries = {
   ca: pemFile("the PEM file of the authority of a `rediss://` store"),
   cert: pemFile("the PEM file of this node's certificate for Redis"),
   key: pemFile("the PEM file of its key"),
@@ -62,7 +66,7 @@ const tls = {
   }),
 };
 
-const redis = {
+const redisEntries = {
   prefix: optional(checkedText(validateKeyPrefix), {
     default: DEFAULT_KEY_PREFIX,
     description: "[the prefix of all keys in Redis](redis.md#urls-tls-cluster-and-sentinel)",
@@ -74,7 +78,7 @@ const redis = {
     description:
       "a file with [a password that changes](redis.md#a-password-that-changes), read for each connection",
   }),
-  tls: optional(section(tls, "{ ca: ca.pem }")),
+  tls: optional(section(tlsEntries, "{ ca: ca.pem }")),
 };
 
 const schema = {
@@ -83,7 +87,7 @@ const schema = {
     description:
       "where the counts are stored: [`memory` or a Redis](redis.md#urls-tls-cluster-and-sentinel)",
   }),
-  redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
+  redis: optional(section(redisEntries, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
     description:
       "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](coordination.md)",
@@ -111,8 +115,8 @@ type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string,
 
 /** Returns the coordination of a policy, or that of policies that set none. */
 export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions): CoordinationName {
-  const standard = settings.coordination ?? (settings.store === "memory" ? "local" : "central");
-  return policy?.coordination ?? standard;
+  const byDefault = settings.coordination ?? (settings.store === "memory" ? "local" : "central");
+  return policy?.coordination ?? byDefault;
 }
 
 /** Returns the coordination of each policy. Those of xDS come later, and set none. */
@@ -128,22 +132,23 @@ export function needsStore(coordination: CoordinationName | undefined): boolean 
 
 export const storeFeature = {
   schema,
+
   complete({ store, redis }, loading) {
     if (store === "memory") {
       loading.ignoreVariables("expectedNodes", "the store is in memory");
       return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
     }
-    const files = redis.tls && checkPemFiles("redis.tls", redis.tls, loading);
-    const passwordFile = redis.passwordFile && checkPasswordFile(redis.passwordFile, loading);
+
+    const pemFiles = redis.tls ? checkPemFiles("redis.tls", redis.tls, loading) : undefined;
+    const passwordPath = redis.passwordFile ? checkPasswordFile(redis.passwordFile, loading) : undefined;
     if (loading.problems.length > 0) return {};
-    return {
-      redis: {
-        ...redis,
-        ...(files && { tls: readPemFiles(files) }),
-        ...(passwordFile && { passwordFile }),
-      },
-    };
+
+    const completed = { ...redis };
+    if (pemFiles) completed.tls = readPemFiles(pemFiles);
+    if (passwordPath) completed.passwordFile = passwordPath;
+    return { redis: completed };
   },
+
   check(settings, loading) {
     if (loading.isWrong("store")) return;
     if (settings.store === "memory") checkMemory(settings, loading);
@@ -153,7 +158,7 @@ export const storeFeature = {
 
 const readPassword = (path: string) => readFileSync(path, "utf8").replace(/\r?\n$/, "");
 
-/** Returns the full path. */
+/** Reports a file without a usable password. Returns its full path. */
 function checkPasswordFile(file: string, loading: Loading): string {
   const path = resolve(loading.sources.directory, file.trim());
   const report = (reason: string) =>
@@ -179,14 +184,18 @@ export function toRedisOptions({ passwordFile, ...options }: StoreSettings["redi
 function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, loading: Loading) {
   const variable = loading.variables.get("store");
   const inMemory = `with the store in memory${variable ? ` (from ${variable})` : ""}`;
-  const reject = (path: string[], name: CoordinationName | undefined) => {
+
+  const rejectIfShared = (path: string[], name: CoordinationName | undefined) => {
     if (!needsStore(name)) return;
     const remedy = `${name} needs a store that nodes share, ${SHARED_STORE}`;
     loading.report(path, { expected: `local or gossip ${inMemory}`, got: show(name), remedy });
   };
-  reject(["coordination"], coordination);
-  for (const [name, policy] of Object.entries(policies))
-    reject(["policies", name, "coordination"], policy.coordination);
+
+  rejectIfShared(["coordination"], coordination);
+  for (const [name, policy] of Object.entries(policies)) {
+    rejectIfShared(["policies", name, "coordination"], policy.coordination);
+  }
+
   if (expectedNodes !== undefined) {
     const remedy = `nodes share their limits in a store ${SHARED_STORE}`;
     loading.report("expectedNodes", {
@@ -195,46 +204,60 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
       remedy,
     });
   }
+
   // Only a warning, so that a file can be tried with TIDEGATE_STORE=memory.
   const [unused] = loading.setIn("redis");
-  if (unused)
+  if (unused) {
     loading.warnings.push(
       `${unused} has no effect with the store in memory; set store to the URL of a Redis`,
     );
+  }
 }
 
 function checkRedis(settings: WithPolicies, loading: Loading): void {
-  const { store } = settings;
-  const all = coordinationsOf(settings, loading);
-  const isKnown = all.length > 0 && !loading.isWrong("policies", "coordination");
-  if (isKnown && !all.some(needsStore) && !loading.isSet("applications")) {
-    loading.report("store", {
-      expected: "memory if every policy has coordination local or gossip",
-      got: show(store),
-      remedy:
-        "no policy would use it: set coordination to central or hybrid, or leave the store out",
-    });
+  const coordinations = coordinationsOf(settings, loading);
+  if (coordinations.length > 0 && !loading.isWrong("policies", "coordination")) {
+    rejectUnusedRedis(settings.store, coordinations, loading);
+    warnAboutExpectedNodes(settings, loading);
   }
+  checkConnection(settings, loading);
+}
+
+function rejectUnusedRedis(url: string, coordinations: readonly CoordinationName[], loading: Loading): void {
+  if (coordinations.some(needsStore) || loading.isSet("applications")) return;
+
+  loading.report("store", {
+    expected: "memory if every policy has coordination local or gossip",
+    got: show(url),
+    remedy: "no policy would use it: set coordination to central or hybrid, or leave the store out",
+  });
+}
+
+function warnAboutExpectedNodes(settings: WithPolicies, loading: Loading): void {
   // The Helm chart always sets the variable. Envoy's quotas and policies may need the number too.
   const isInFile = loading.isSet("expectedNodes") && !loading.variables.has("expectedNodes");
-  if (
-    isKnown &&
-    isInFile &&
-    !loading.isSet("envoy") &&
-    !Object.values(settings.policies).some((policy) =>
-      dependsOnNodes(policy, coordinationOf(settings, policy)),
-    )
-  )
-    loading.warnings.push(
-      "expectedNodes has no effect, because no policy has onStoreFailure: share or coordination: hybrid; leave it out",
-    );
-  const [first] = loading.setIn("redis.tls");
-  if (first && !parseRedisUrl(store).tls)
-    loading.report(first, { expected: "left out unless store starts with rediss://" });
-  if (settings.redis.passwordFile && parseRedisUrl(store).password)
-    loading.report("redis.passwordFile", {
-      expected: "left out if the URL in store has a password",
-    });
+  if (!isInFile || loading.isSet("envoy")) return;
+
+  const isUsed = Object.values(settings.policies).some((policy) =>
+    dependsOnNodes(policy, coordinationOf(settings, policy)),
+  );
+  if (isUsed) return;
+
+  loading.warnings.push(
+    "expectedNodes has no effect, because no policy has onStoreFailure: share or coordination: hybrid; leave it out",
+  );
+}
+
+/** Checks that the section `redis` fits the URL. */
+function checkConnection({ store, redis }: StoreSettings, loading: Loading): void {
+  const [tlsSetting] = loading.setIn("redis.tls");
+  if (tlsSetting && !parseRedisUrl(store).tls) {
+    loading.report(tlsSetting, { expected: "left out unless store starts with rediss://" });
+  }
+  if (redis.passwordFile && parseRedisUrl(store).password) {
+    loading.report("redis.passwordFile", { expected: "left out if the URL in store has a password" });
+  }
+
   loading.requireWith("redis.tls.cert", "redis.tls.key");
   loading.requireWith("redis.tls.key", "redis.tls.cert");
 }

@@ -15,15 +15,13 @@ import {
 } from "tidegate-control";
 import { by, histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 
+/** @param options.onlyWatches true for `tidegate dashboard`, which decides no requests. */
 export function* trafficMetrics(
   telemetry: ServiceTelemetry,
   { onlyWatches }: { onlyWatches?: boolean } = {},
 ): Generator<Metric> {
-  const series = telemetry.series();
-  // Applications count their own requests, so a 0 here would be wrong.
-  for (const [policy, { facts, allowed, denied }] of series)
-    if (onlyWatches || (facts.isPublished && ![...allowed, ...denied].some(Boolean)))
-      series.delete(policy);
+  const series = new Map(onlyWatches ? [] : [...telemetry.series()].filter(isCountedHere));
+
   if (!onlyWatches) yield* requestMetrics(telemetry, series);
   yield* counterMetrics(series);
   yield* failureMetrics(telemetry, series);
@@ -34,7 +32,13 @@ export function* trafficMetrics(
   };
 }
 
+/** By the value of the label `policy`. */
 type CountsByLabel = ReadonlyMap<string, PolicyCounts>;
+
+/** Applications count the requests of their policies themselves, so a 0 here would be wrong. */
+function isCountedHere([, { facts, allowed, denied }]: [string, PolicyCounts]): boolean {
+  return !facts.isPublished || [...allowed, ...denied].some((count) => count > 0);
+}
 
 function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
   yield {
@@ -61,16 +65,22 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
  * If a counter appears with its first event, Prometheus misses that event in rates. So a policy that uses the store
  * has the series of all sources from the start.
  */
-function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
-  return SOURCES.flatMap((source, index) => {
-    const counts = [allowed[index]!, denied[index]!] as const;
+function requestSamples([policy, counts]: [string, PolicyCounts]): Sample[] {
+  const { facts } = counts;
+  return listBySource(counts).flatMap(({ source, allowed, denied }) => {
     const isPossible = source === facts.source || isStored(facts);
-    if (!isPossible && counts[0] + counts[1] === 0) return [];
+    if (!isPossible && allowed + denied === 0) return [];
+
     return [
-      { labels: { policy, allowed: "true", source }, value: counts[0] },
-      { labels: { policy, allowed: "false", source }, value: counts[1] },
+      { labels: { policy, allowed: "true", source }, value: allowed },
+      { labels: { policy, allowed: "false", source }, value: denied },
     ];
   });
+}
+
+/** A source is the part that has decided a request, such as the store or a fallback. */
+function listBySource({ allowed, denied }: PolicyCounts) {
+  return SOURCES.map((source, index) => ({ source, allowed: allowed[index]!, denied: denied[index]! }));
 }
 
 const HAS_FEATURE: Readonly<Record<CountedFeature, (facts: PolicyFacts) => boolean>> = {
@@ -108,15 +118,22 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   yield {
     name: "rate_limiter_degraded_total",
     help: "Requests answered by the policy's onStoreFailure, because the store did not answer.",
-    samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
-      return SOURCES.flatMap((name, source) => {
-        const mode = DEGRADED_MODES[name];
-        const value = allowed[source]! + denied[source]!;
-        // Both fallbacks have the same source, and so the same mode.
-        const configured = facts.onStoreFailure === "share" ? "local" : facts.onStoreFailure;
-        const isConfigured = isStored(facts) && configured === mode;
-        return mode && (isConfigured || value !== 0) ? [{ labels: { policy, mode }, value }] : [];
-      });
-    }),
+    samples: Array.from(policies).flatMap(degradedSamples),
   };
+}
+
+/** The mode that the policy is configured with has its series from the start. */
+function degradedSamples([policy, counts]: [string, PolicyCounts]): Sample[] {
+  const { facts } = counts;
+  // The fallbacks "share" and "local" have the same source, and so the same mode.
+  const configuredMode = facts.onStoreFailure === "share" ? "local" : facts.onStoreFailure;
+
+  return listBySource(counts).flatMap(({ source, allowed, denied }) => {
+    const mode = DEGRADED_MODES[source];
+    if (!mode) return [];
+
+    const value = allowed + denied;
+    const isConfigured = isStored(facts) && mode === configuredMode;
+    return isConfigured || value > 0 ? [{ labels: { policy, mode }, value }] : [];
+  });
 }

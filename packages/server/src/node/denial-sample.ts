@@ -1,0 +1,94 @@
+// A bounded sample of one second's denials. Once it is full, a new key replaces a repeated denial of another key. So a
+// few keys that are denied all the time cannot hide the others.
+
+import type { DeniedRequest } from "./denial-ids.ts";
+
+/** Denials that an Envoy has decided by its quota. It reports only their number. */
+type QuotaDenials = Pick<DeniedRequest, "at" | "policy" | "key"> & { readonly count: number };
+
+export interface SampleEntry {
+  denial: DeniedRequest | QuotaDenials;
+  /** The id that the client has received, if any. */
+  id?: string;
+}
+
+export class DenialSample {
+  readonly #capacity: number;
+  /** In the order of time. */
+  readonly #entries = new Set<SampleEntry>();
+  readonly #byKey = new Map<string, SampleEntry[]>();
+  /** The list of a key, once for each of its entries but the first. Those entries may be evicted, newest first. */
+  readonly #evictable: SampleEntry[][] = [];
+  #skipped = 0;
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  get entries(): SampleEntry[] {
+    return [...this.#entries];
+  }
+
+  /** The number of denials that the entries lack. */
+  get skipped(): number {
+    return this.#skipped;
+  }
+
+  /** The number of all denials, sampled or skipped. */
+  get total(): number {
+    return this.entries.reduce((sum, entry) => sum + countOf(entry), this.#skipped);
+  }
+
+  skip(count: number): void {
+    this.#skipped += count;
+  }
+
+  /**
+   * Returns whether add() may follow for this key, and evicts an entry if that is needed. It is a step of its own, so
+   * that a flood of denials builds no entries only to skip them.
+   */
+  makeRoom(policy: string, key: string): boolean {
+    if (this.#entries.size < this.#capacity) return true;
+    if (this.#byKey.has(nameOf(policy, key))) return false;
+
+    const evicted = this.#evictable.pop()?.pop();
+    if (evicted === undefined) return false;
+
+    this.#entries.delete(evicted);
+    this.skip(countOf(evicted));
+    return true;
+  }
+
+  /** @param key as in makeRoom(). The denial may have a shortened form of it. */
+  add(policy: string, key: string, denial: SampleEntry["denial"]): void {
+    const entry = { denial };
+    this.#entries.add(entry);
+
+    const name = nameOf(policy, key);
+    const ofKey = this.#byKey.get(name);
+    if (ofKey === undefined) {
+      this.#byKey.set(name, [entry]);
+    } else {
+      ofKey.push(entry);
+      this.#evictable.push(ofKey);
+    }
+  }
+
+  /** Makes the key's latest entry without an id match the denial and the id that a client receives. */
+  setId(denial: DeniedRequest, id: string): void {
+    const ofKey = this.#byKey.get(nameOf(denial.policy, denial.key));
+    const entry = ofKey?.findLast((other) => other.id === undefined && !("count" in other.denial));
+    if (entry === undefined) return;
+
+    entry.denial = denial;
+    entry.id = id;
+  }
+}
+
+function nameOf(policy: string, key: string): string {
+  return `${policy} ${key}`;
+}
+
+function countOf({ denial }: SampleEntry): number {
+  return "count" in denial ? denial.count : 1;
+}

@@ -1,0 +1,84 @@
+// Reads the steps of the history for a range, and adds up those of all nodes. A step is the traffic and the events of
+// one interval. With Redis, all nodes write to the same steps. Gossip peers each keep their own.
+
+import { addSteps, type Recorder, type Step, type StepPage, unpack } from "tidegate-control";
+import { inSlices } from "tidegate-control/base";
+import type { ServiceNode } from "../service-node.ts";
+
+/** Steps in one call to Redis or to a peer. */
+const PAGE_STEPS = 24;
+
+/** Returns a step for each start, with the policies that are shown, and sentences about missing data. */
+export async function readSteps(
+  { peerSteps, timers }: ServiceNode,
+  recorder: Recorder,
+  { stepMs, starts }: StepPage,
+  isShown: (policy: string) => boolean,
+): Promise<{ steps: Step[]; gaps: string[] }> {
+  const steps: Step[] = [];
+  const gaps: string[] = [];
+
+  // After a failure, we do not ask the store or that peer again: each further page would wait for a timeout.
+  let usesStore = true;
+  const silentPeers = new Set<string>();
+
+  for (let first = 0; first < starts.length; first += PAGE_STEPS) {
+    const page = { stepMs, starts: starts.slice(first, first + PAGE_STEPS) };
+    const [local, peers] = await Promise.all([
+      recorder.read(page, usesStore),
+      peerSteps(page, silentPeers),
+    ]);
+
+    if (local.failure !== undefined) {
+      usesStore = false;
+      gaps.push(
+        `The history shows only the last few minutes on this node, because ${local.failure}.`,
+      );
+    }
+    for (const [name, packedSteps] of peers) {
+      if (packedSteps === undefined) silentPeers.add(name);
+    }
+
+    for (const [index, localStep] of local.steps.entries()) {
+      const packed = Array.from(peers.values(), (packedSteps) => packedSteps?.[index] ?? null);
+      const distinct = await withPeerSteps(localStep, packed);
+      const shown = distinct.map((step) => keepPolicies(step, isShown));
+      steps.push(await inSlices(addSteps(shown), timers));
+    }
+  }
+
+  for (const name of silentPeers) {
+    gaps.push(`Node ${name} does not answer; its history is missing here.`);
+  }
+  if (usesStore) gaps.push(...(await describeFailedWrites(recorder)));
+  return { steps, gaps };
+}
+
+/** Peers that share a directory have the same steps. So a step is left out if we have one of its writers already. */
+async function withPeerSteps(
+  local: Step,
+  packedSteps: readonly (string | null)[],
+): Promise<Step[]> {
+  const steps = [local];
+  for (const packed of packedSteps) {
+    const step = await unpack(packed);
+    const knownWriters = new Map(steps.flatMap(({ writers }) => writers));
+    if (!step.writers.some(([writer]) => knownWriters.has(writer))) steps.push(step);
+  }
+  return steps;
+}
+
+function keepPolicies(step: Step, isShown: (policy: string) => boolean): Step {
+  return { ...step, tallies: step.tallies.filter(({ policy }) => isShown(policy)) };
+}
+
+async function describeFailedWrites(recorder: Recorder): Promise<string[]> {
+  const shortage = await recorder.findShortage();
+  if (shortage !== undefined) {
+    return [`Recent requests and denials may be missing, because ${shortage}.`];
+  }
+  if (recorder.failure !== undefined) {
+    return [`This node could not save its recent history, because ${recorder.failure}.`];
+  }
+  return [];
+}

@@ -1,0 +1,137 @@
+// Turns the steps of the history into the traffic that the admin API shows: by policy, for one key, and for a search.
+// A step is one interval, and has a tally of requests for each policy. A range may have 100,000 keys, so the work is
+// done in generators that let requests run in between.
+
+import {
+  addKeys,
+  addTallies,
+  emptyTally,
+  type KeyTally,
+  type PolicyTally,
+  type Recorder,
+  type Step,
+  sumOf,
+  totalsOf,
+} from "tidegate-control";
+import { mapSteps, type Steps } from "tidegate-control/base";
+import type { History, PolicyHistory } from "../history-resources.ts";
+import { showKey, showTraffic } from "./show-traffic.ts";
+
+/** The tallies of one policy, by step. Undefined for a step without requests. */
+type Series = readonly (PolicyTally | undefined)[];
+
+const MAX_MATCHES = 20;
+const HASHED_KEY = /^hash:[\da-f]{16}$/;
+const WORD_SEPARATORS = /[^\p{L}\p{N}._+-]/gu;
+
+/**
+ * @param steps if a key is given, they must have at most one policy.
+ * @param times the start of each step.
+ */
+export function* showSteps(
+  steps: readonly Step[],
+  times: readonly string[],
+  { key, search }: { readonly key: string | undefined; readonly search?: string | undefined },
+  recorder: Recorder,
+): Steps<Pick<History, "policies" | "key" | "matches">> {
+  const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
+  const policies = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
+  const seriesOf = (policy: string): Series => byStep.map((tallies) => tallies.get(policy));
+
+  const totals: PolicyTally[] = [];
+  for (const policy of policies) {
+    totals.push(yield* sumSeries(seriesOf(policy)));
+  }
+
+  let keyHistory: History["key"];
+  const [policyOfKey] = policies;
+  if (key !== undefined && policyOfKey !== undefined) {
+    // The history may keep only a hash of the key. The caller gets its own key back.
+    const found = showKeyHistory(seriesOf(policyOfKey), times, recorder.keyOf(key));
+    if (found !== undefined) keyHistory = { ...found, key };
+  }
+
+  return {
+    policies: yield* mapSteps(totals, (total) => showPolicy(total, seriesOf(total.policy), times)),
+    key: keyHistory,
+    matches: search === undefined ? undefined : yield* findMatches(totals, search),
+  };
+}
+
+/** Like addTallies(), but it yields after the keys of each step. */
+function* sumSeries(series: Series): Steps<PolicyTally> {
+  const tallies = series.filter((tally) => tally !== undefined);
+
+  const keys = new Map<string, KeyTally>();
+  for (const tally of tallies) {
+    for (const next of tally.keys) {
+      const sum = keys.get(next.key);
+      keys.set(next.key, sum === undefined ? next : addKeys(sum, next));
+    }
+    yield;
+  }
+
+  const withoutKeys = tallies.map((tally) => ({ ...tally, keys: [] }));
+  return { ...addTallies(withoutKeys), keys: [...keys.values()] };
+}
+
+function showPolicy(total: PolicyTally, series: Series, times: readonly string[]): PolicyHistory {
+  const denialsOf = ({ denied, shadowDenied = 0 }: KeyTally | PolicyTally) => denied + shadowDenied;
+  return {
+    ...showTraffic(total),
+    deniedWithoutKey: denialsOf(total) - sumOf(total.keys, denialsOf),
+    points: times.map((at, index) => ({
+      at,
+      ...totalsOf(series[index] ?? emptyTally(total.policy)),
+    })),
+  };
+}
+
+function showKeyHistory(series: Series, times: readonly string[], key: string): History["key"] {
+  const byStep = series.map((tally) => tally?.keys.find((other) => other.key === key));
+  const found = byStep.filter((tally) => tally !== undefined);
+  if (found.length === 0) return undefined;
+
+  const points = times.map((at, index) => {
+    const { units = 0, allowed = 0, denied = 0, shadowDenied = 0 } = byStep[index] ?? {};
+    return { at, units, allowed, denied, shadowDenied };
+  });
+  return { ...showKey(found.reduce(addKeys)), points };
+}
+
+interface Match {
+  readonly policy: string;
+  readonly tally: KeyTally;
+  readonly hasWholeWords: boolean;
+}
+
+/** Finds the keys that contain all words of the search, in any case. */
+function* findMatches(totals: readonly PolicyTally[], search: string): Steps<History["matches"]> {
+  const words = search.toLowerCase().trim().split(/\s+/);
+  const spaced = (text: string) => ` ${text.replace(WORD_SEPARATORS, " ")} `;
+
+  const matches: Match[] = [];
+  for (const { policy, keys } of totals) {
+    for (const tally of keys) {
+      yield;
+      const key = tally.key.toLowerCase();
+      if (HASHED_KEY.test(key) || !words.every((word) => key.includes(word))) continue;
+
+      const hasWholeWords = words.every((word) => spaced(key).includes(spaced(word)));
+      matches.push({ policy, tally, hasWholeWords });
+    }
+  }
+
+  const best = matches.sort(compareMatches).slice(0, MAX_MATCHES);
+  return best.map(({ policy, tally }) => ({ policy, ...showKey(tally) }));
+}
+
+/** Denied keys come first. Among them, "ann@example.com" finds Ann before Joann, however often each was denied. */
+function compareMatches(a: Match, b: Match): number {
+  return (
+    Number(b.tally.denied > 0) - Number(a.tally.denied > 0) ||
+    Number(b.hasWholeWords) - Number(a.hasWholeWords) ||
+    b.tally.denied - a.tally.denied ||
+    b.tally.units - a.tally.units
+  );
+}
