@@ -42,7 +42,11 @@ export function followApplications(
   { control, timers }: { control: Follower; timers: Timers },
 ): () => void {
   const isShown = settings.applications ?? false;
-  const reader = new PublicationReader(redis, settings.redis.prefix, isShown ? settings.history : {});
+  const reader = new PublicationReader(
+    redis,
+    settings.redis.prefix,
+    isShown ? settings.history : {},
+  );
   const follower = new ApplicationFollower(reader, control, { isShown, history: settings.history });
 
   // Until the first answer, any policy may be that of an application.
@@ -121,7 +125,10 @@ class ApplicationFollower {
     };
   }
 
-  async #apply(published: Map<string, PublishedPolicy>, readProblems: readonly string[]): Promise<void> {
+  async #apply(
+    published: Map<string, PublishedPolicy>,
+    readProblems: readonly string[],
+  ): Promise<void> {
     const { policies, problems } = this.#control;
     const { isShown } = this.#options;
 

@@ -48,7 +48,10 @@ export function appendOverrideRows(
     const key = canonicalKey(row.key);
     const earlier = indexByKey.get(key);
     if (earlier !== undefined) {
-      report(`key ${show(row.key)} is written twice, first as ${loading.nameOverride(name, earlier)}`, line);
+      report(
+        `key ${show(row.key)} is written twice, first as ${loading.nameOverride(name, earlier)}`,
+        line,
+      );
       return;
     }
 
@@ -79,7 +82,12 @@ function describeUnknownPlan(plan: string, policy: string, knownPlans: readonly 
     plan === ""
       ? "delete the row of a key without a plan"
       : (didYouMean(plan, knownPlans) ?? "add it to `plans`");
-  return describeProblem({ path: ["plan"], expected: `a plan of the policy ${policy}`, got: show(plan), remedy });
+  return describeProblem({
+    path: ["plan"],
+    expected: `a plan of the policy ${policy}`,
+    got: show(plan),
+    remedy,
+  });
 }
 
 /** Reports a file that cannot be read. The service reloads its configuration when the file changes. */

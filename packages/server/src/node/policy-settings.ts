@@ -128,7 +128,10 @@ export const policyFeature = {
   },
 } satisfies Feature<LimiterSettings>;
 
-function requireRedisForApplications({ applications, store }: LimiterSettings, loading: Loading): void {
+function requireRedisForApplications(
+  { applications, store }: LimiterSettings,
+  loading: Loading,
+): void {
   if (!applications || store !== "memory" || loading.isWrong("store")) return;
 
   loading.report("store", {
@@ -216,7 +219,9 @@ function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loadi
     if (limit.algorithm !== "fixed-window" || limit.start === "first-request") continue;
 
     const days = parseDuration("window", limit.window) / DAY_MS;
-    const match = CALENDAR_PERIODS.find(({ minDays, maxDays }) => days >= minDays && days <= maxDays);
+    const match = CALENDAR_PERIODS.find(
+      ({ minDays, maxDays }) => days >= minDays && days <= maxDays,
+    );
     if (match === undefined) continue;
 
     const { period, problem } = match;

@@ -28,7 +28,17 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   }
 
   // All fields of the decision are left out.
-  const { allowed, limitName, retryAfterMs, allowedAt, onlyHeld, isUnused, estimated, source, ...known } = explanation;
+  const {
+    allowed,
+    limitName,
+    retryAfterMs,
+    allowedAt,
+    onlyHeld,
+    isUnused,
+    estimated,
+    source,
+    ...known
+  } = explanation;
   return {
     ...known,
     summary: `Unknown: ${doubt}.`,
@@ -45,7 +55,6 @@ function findDoubt(
   code: PublishedPolicy,
   { policy, override, source }: Explanation,
 ): string | undefined {
-
   const { coordination, definition } = control.policies.byName.get(policy)!;
 
   // Code cannot lift the block of an operator.

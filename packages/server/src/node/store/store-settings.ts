@@ -140,7 +140,9 @@ export const storeFeature = {
     }
 
     const pemFiles = redis.tls ? checkPemFiles("redis.tls", redis.tls, loading) : undefined;
-    const passwordPath = redis.passwordFile ? checkPasswordFile(redis.passwordFile, loading) : undefined;
+    const passwordPath = redis.passwordFile
+      ? checkPasswordFile(redis.passwordFile, loading)
+      : undefined;
     if (loading.problems.length > 0) return {};
 
     const completed = { ...redis };
@@ -223,7 +225,11 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
   checkConnection(settings, loading);
 }
 
-function rejectUnusedRedis(url: string, coordinations: readonly CoordinationName[], loading: Loading): void {
+function rejectUnusedRedis(
+  url: string,
+  coordinations: readonly CoordinationName[],
+  loading: Loading,
+): void {
   if (coordinations.some(needsStore) || loading.isSet("applications")) return;
 
   loading.report("store", {
@@ -255,7 +261,9 @@ function checkConnection({ store, redis }: StoreSettings, loading: Loading): voi
     loading.report(tlsSetting, { expected: "left out unless store starts with rediss://" });
   }
   if (redis.passwordFile && parseRedisUrl(store).password) {
-    loading.report("redis.passwordFile", { expected: "left out if the URL in store has a password" });
+    loading.report("redis.passwordFile", {
+      expected: "left out if the URL in store has a password",
+    });
   }
 
   loading.requireWith("redis.tls.cert", "redis.tls.key");

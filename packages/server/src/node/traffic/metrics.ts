@@ -80,7 +80,11 @@ function requestSamples([policy, counts]: [string, PolicyCounts]): Sample[] {
 
 /** A source is the part that has decided a request, such as the store or a fallback. */
 function listBySource({ allowed, denied }: PolicyCounts) {
-  return SOURCES.map((source, index) => ({ source, allowed: allowed[index]!, denied: denied[index]! }));
+  return SOURCES.map((source, index) => ({
+    source,
+    allowed: allowed[index]!,
+    denied: denied[index]!,
+  }));
 }
 
 const HAS_FEATURE: Readonly<Record<CountedFeature, (facts: PolicyFacts) => boolean>> = {
