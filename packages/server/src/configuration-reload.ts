@@ -7,10 +7,10 @@ import { inSlices, nextTick } from "tidegate-control/base";
 import { type FileProblem, formatProblem } from "tidegate-schema";
 import { valueAt } from "./config/settings.ts";
 import { type Configuration, SETTINGS } from "./configuration.ts";
+import { findRejections, RELOADABLE_KEYS } from "./configuration-rejections.ts";
 import type { Amendment } from "./frontends/frontend.ts";
 import { createPolicyRules, NAMED_FRONTENDS } from "./frontends/frontends.ts";
 import type { ServiceNode } from "./node/service-node.ts";
-import { findRejections, RELOADABLE_KEYS } from "./reload-rejections.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
 export type Reloaded = {
