@@ -75,7 +75,8 @@ export {
   singleNode,
 } from "./cluster/cluster.ts";
 export { SharedClock } from "./cluster/shared-clock.ts";
-export { Recorder, type RecorderOptions, type RecorderSettings } from "./history/recorder.ts";
+export type { RecorderSettings } from "./history/interval.ts";
+export { Recorder, type RecorderOptions } from "./history/recorder.ts";
 export {
   addSpans,
   addSteps,
@@ -86,8 +87,8 @@ export {
   type Step,
   startOf,
   TIERS,
-  unpack,
 } from "./history/step.ts";
+export { unpack } from "./history/step-codec.ts";
 export { REPORT_FORMAT, writeReport } from "./node-report.ts";
 export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
 export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
@@ -98,7 +99,7 @@ export {
   isStored,
   type PolicyFacts,
 } from "./traffic/policy-facts.ts";
-export { PolicyCounts, ServiceTelemetry } from "./traffic/service-telemetry.ts";
+export { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export {
   CIRCUIT_LEVELS,
   hasOutage,
@@ -117,3 +118,4 @@ export {
   sumOf,
   totalsOf,
 } from "./traffic/tally.ts";
+export { PolicyCounts } from "./traffic/watched-policies.ts";

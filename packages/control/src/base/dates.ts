@@ -9,9 +9,12 @@ export function toIso(ms: number): string {
 
 /** Returns a time in the time zone of this process, to the second, such as "2027-01-31T04:00:00+01:00". */
 export function toLocal(time: string): string {
-  const minutes = -new Date(time).getTimezoneOffset();
-  const offset = (minutes < 0 ? "-" : "+") + toIso(60_000 * Math.abs(minutes)).slice(11, 16);
-  return toIso(toMs(time) + 60_000 * minutes).slice(0, 19) + (minutes === 0 ? "Z" : offset);
+  const offsetMs = -60_000 * new Date(time).getTimezoneOffset();
+  const local = toIso(toMs(time) + offsetMs).slice(0, "2027-01-31T04:00:00".length);
+  if (offsetMs === 0) return `${local}Z`;
+
+  const hoursAndMinutes = toIso(Math.abs(offsetMs)).slice("1970-01-01T".length, -":00.000Z".length);
+  return `${local}${offsetMs < 0 ? "-" : "+"}${hoursAndMinutes}`;
 }
 
 export function toMs(time: string | number): number {

@@ -1,4 +1,5 @@
 // The timers and the clock of the service. Tests replace them with manual ones.
+// The second half runs long calculations in slices, so that they do not delay requests.
 
 export interface Timers {
   /** Returns a monotonic time in milliseconds, with fractions. */
@@ -38,15 +39,15 @@ function everyAligned(ms: number, work: () => void): () => void {
   let timer: NodeJS.Timeout;
 
   function schedule(nowMs: number): void {
-    timer = setTimeout(
-      () => {
-        const firedMs = Date.now();
-        schedule(firedMs);
-        // A timer may fire a moment before the wall clock reaches the multiple. The next one then does the work.
-        if (Math.floor(firedMs / ms) !== Math.floor(nowMs / ms)) work();
-      },
-      ms - (nowMs % ms),
-    ).unref();
+    timer = setTimeout(() => fire(nowMs), ms - (nowMs % ms)).unref();
+  }
+
+  function fire(scheduledAtMs: number): void {
+    const firedMs = Date.now();
+    schedule(firedMs);
+    // A timer may fire a moment before the wall clock reaches the multiple. The next one then does the work.
+    const hasPassedMultiple = Math.floor(firedMs / ms) !== Math.floor(scheduledAtMs / ms);
+    if (hasPassedMultiple) work();
   }
 
   schedule(Date.now());
@@ -89,25 +90,32 @@ export type TickTimers = Pick<Timers, "now" | "afterTick">;
 /** How long a calculation runs before it pauses, plus its current step. Slices are longer if ticks are long. */
 const SLICE_MS = 2;
 /** All calculations together may run for this fraction of the previous tick's duration. */
-const SHARE = 1 / 4;
-/** The number of paused calculations. They split SHARE equally. */
-let pausing = 0;
+const TICK_SHARE = 1 / 4;
+/** The number of paused calculations. They split TICK_SHARE equally. */
+let pausedCalculations = 0;
 
 /**
  * Returns a function that pauses for one tick, and resolves to the milliseconds that the caller may then run. Under
  * overload a tick takes hundreds of milliseconds, so slices of a fixed length would make little progress.
  */
 export function createPause(timers: TickTimers): () => Promise<number> {
-  let shares = [0, 0, 0];
+  let recentMs: [number, number, number] = [0, 0, 0];
   return async () => {
     const startMs = timers.now();
-    pausing += 1;
+    pausedCalculations += 1;
     await nextTick(timers);
-    shares = [...shares.slice(1), (SHARE * (timers.now() - startMs)) / pausing];
-    pausing -= 1;
+    const shareMs = (TICK_SHARE * (timers.now() - startMs)) / pausedCalculations;
+    pausedCalculations -= 1;
+
     // Use the median of three, because a single long tick does not mean overload.
-    return shares.toSorted((a, b) => a - b)[1]!;
+    const [, older, old] = recentMs;
+    recentMs = [older, old, shareMs];
+    return median(...recentMs);
   };
+}
+
+function median(a: number, b: number, c: number): number {
+  return Math.max(Math.min(a, b), Math.min(Math.max(a, b), c));
 }
 
 /** Returns a function to call after each step of a calculation. If it returns a promise, wait for that. */
@@ -122,7 +130,8 @@ export function createSlicer(timers: TickTimers): () => Promise<void> | undefine
 
 /** Runs a calculation, and lets the event loop answer requests every few milliseconds. */
 export async function inSlices<Result>(steps: Steps<Result>, timers: TickTimers): Promise<Result> {
-  for (const pauseIfDue = createSlicer(timers); ; ) {
+  const pauseIfDue = createSlicer(timers);
+  for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
     const paused = pauseIfDue();

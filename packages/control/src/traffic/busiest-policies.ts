@@ -8,6 +8,8 @@ export const MAX_OWN_SERIES = 100;
 export const OTHER_POLICIES = "(other)";
 /** A policy keeps its series unless another one has this many times its requests. */
 const LEAD = 2;
+/** It also keeps them in a tie. */
+const TIE_BREAK = 0.5;
 
 export class BusiestPolicies {
   #before = new Set<string>();
@@ -25,8 +27,9 @@ export class BusiestPolicies {
 
   /** A new policy counts at once if there is room. */
   add(name: string): void {
-    for (const names of [this.#current, this.#next])
+    for (const names of [this.#current, this.#next]) {
       if (names.size < MAX_OWN_SERIES) names.add(name);
+    }
   }
 
   delete(name: string): void {
@@ -38,7 +41,7 @@ export class BusiestPolicies {
     this.#before = this.#current;
     this.#current = this.#next;
     const ranked = Array.from(policies, ([name, { requests }]) => {
-      return { name, score: this.has(name) ? LEAD * requests + 0.5 : requests };
+      return { name, score: this.has(name) ? LEAD * requests + TIE_BREAK : requests };
     }).sort((a, b) => b.score - a.score);
     this.#next = new Set(ranked.slice(0, MAX_OWN_SERIES).map(({ name }) => name));
   }

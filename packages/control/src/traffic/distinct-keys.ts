@@ -2,10 +2,14 @@
 // HyperLogLog for each ten seconds. Source: Flajolet et al., "HyperLogLog", 2007, with its small-range correction.
 
 const REGISTERS = 4_096;
+/** The current ten seconds, and the six before. */
 export const GENERATIONS = 7;
 /** Interval between calls of `rotate`. The estimate then covers the last 60 to 70 seconds. */
 export const ROTATE_EVERY_MS = 10_000;
-const ENDS = 32;
+/** Of a long key, only this many characters at each end are hashed. */
+const END_LENGTH = 32;
+const FNV_OFFSET_BASIS = 0x811c9dc5;
+const FNV_PRIME = 0x01000193;
 
 /**
  * Counts different keys in 28 KB. The standard error is 1.6 % (1.04 / sqrt(4,096)). Above some hundred million keys,
@@ -35,10 +39,14 @@ export class DistinctKeys {
   }
 }
 
-/** Counts the hash of a key. The number of registers is a power of two. */
+/**
+ * Counts the hash of a key. Its first bits select a register, whose number is a power of two. The register keeps the
+ * highest rank: the position of the first 1 in the remaining bits.
+ */
 export function addToSketch(registers: Uint8Array, hash: number): void {
   const indexBits = 31 - Math.clz32(registers.length);
   const index = hash >>> (32 - indexBits);
+  // The extra 1 bounds the rank if all remaining bits are 0.
   const rank = Math.clz32((hash << indexBits) | (1 << (indexBits - 1))) + 1;
   if (rank > registers[index]!) registers[index] = rank;
 }
@@ -47,8 +55,9 @@ export function addToSketch(registers: Uint8Array, hash: number): void {
 export function mergeSketches(sketches: readonly Uint8Array[]): Uint8Array {
   const union = new Uint8Array(sketches.find(({ length }) => length > 0)?.length ?? 0);
   for (const registers of sketches) {
-    for (let index = 0; index < registers.length; index += 1)
+    for (let index = 0; index < registers.length; index += 1) {
       union[index] = Math.max(union[index]!, registers[index]!);
+    }
   }
   return union;
 }
@@ -61,17 +70,25 @@ export function estimateDistinctKeys(registers: Uint8Array): number {
     if (rank === 0) zeros += 1;
     sum += 1 / (1 << rank);
   }
-  const raw = ((0.7213 / (1 + 1.079 / length)) * length * length) / sum;
-  return Math.round(raw <= 2.5 * length && zeros > 0 ? length * Math.log(length / zeros) : raw);
+
+  // The constants are from the paper.
+  const alpha = 0.7213 / (1 + 1.079 / length);
+  const estimate = (alpha * length * length) / sum;
+  const isSmallRange = estimate <= 2.5 * length && zeros > 0;
+  return Math.round(isSmallRange ? length * Math.log(length / zeros) : estimate);
 }
 
 /** FNV-1a over pairs of UTF-16 code units. The finalizer of MurmurHash3 makes all bits depend on all units. */
 export function hashOf(key: string): number {
-  const length = key.length;
-  let hash =
-    length <= 2 * ENDS
-      ? mix(0x811c9dc5, key, 0, length)
-      : mix(mix(0x811c9dc5, key, 0, ENDS) ^ length, key, length - ENDS, length);
+  const { length } = key;
+  let hash: number;
+  if (length <= 2 * END_LENGTH) {
+    hash = mix(FNV_OFFSET_BASIS, key, 0, length);
+  } else {
+    const head = mix(FNV_OFFSET_BASIS, key, 0, END_LENGTH);
+    hash = mix(head ^ length, key, length - END_LENGTH, length);
+  }
+
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;
@@ -82,10 +99,10 @@ function mix(start: number, key: string, from: number, to: number): number {
   let index = from;
   for (; index + 1 < to; index += 2) {
     const pair = key.charCodeAt(index) | (key.charCodeAt(index + 1) << 16);
-    hash = Math.imul(hash ^ pair, 0x01000193);
+    hash = Math.imul(hash ^ pair, FNV_PRIME);
     // Without this, the higher unit of a pair would not reach the lower half of the hash before the finalizer.
     hash ^= hash >>> 15;
   }
-  if (index < to) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
+  if (index < to) hash = Math.imul(hash ^ key.charCodeAt(index), FNV_PRIME);
   return hash;
 }

@@ -1,3 +1,5 @@
+// The properties of a policy that its metrics depend on.
+
 import type { CoordinationName, Limit, OnStoreFailure, PolicyOptions, Source } from "tidegate";
 
 /** Properties of a policy that decide which of its series exist before their first event. */

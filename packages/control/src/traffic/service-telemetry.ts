@@ -4,39 +4,27 @@
 import type { CircuitChange, Cost, Crossing, Decision, Warning } from "tidegate";
 import { isCounted } from "tidegate";
 import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from "tidegate/internal";
-import {
-  type CounterName,
-  DEGRADED_MODES,
-  listCounters,
-  REMAINING_BOUNDS,
-  SOURCE_INDEX,
-  SOURCES,
-} from "tidegate/internal/options";
+import { type CounterName, DEGRADED_MODES, SOURCE_INDEX, SOURCES } from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
-import { PlainHistogram } from "../base/plain-histogram.ts";
 import { mapSteps, type Steps, systemTimers } from "../base/timers.ts";
-import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
-import { collectPolicyFacts, isStored, type PolicyFacts } from "./policy-facts.ts";
+import { isStored, type PolicyFacts } from "./policy-facts.ts";
 import { StoreCircuits } from "./store-circuits.ts";
-import { MAX_KEYS, type PolicyTally } from "./tally.ts";
-import { Traffic } from "./traffic.ts";
+import type { PolicyTally } from "./tally.ts";
+import type { Traffic } from "./traffic.ts";
+import { type PolicyCounts, WatchedPolicies } from "./watched-policies.ts";
 
+/** By the index of a source. These two tables save work in each decision. */
 const IS_DEGRADED = SOURCES.map((source) => source in DEGRADED_MODES);
 
-/** By source: the reason of a denial that no limit has decided. */
-const REASONS = SOURCES.map((source) =>
+/** The name that stands for the limit in a denial that no limit has decided. */
+const DENIAL_REASONS = SOURCES.map((source) =>
   source === "fail-closed" || source === "overload" ? `(${source})` : undefined,
 );
 
-/** Redis operations of every service with a shared store. */
-const STORE_OPERATIONS = ["evalsha", "eval", "ping"];
-/** Used only if a policy divides its limits or its overshoot by the number of live nodes. */
-const ANNOUNCE = "announce";
-
-/** The parts of the node that receive some of the events. */
+/** The components of the node that receive some of the events. */
 export interface NodeListeners {
   readonly circuits?: StoreCircuits;
   /** Undefined if no policy gossips. */
@@ -52,175 +40,107 @@ export interface NodeListeners {
 /** The busiest policies are chosen anew each minute. */
 const ROTATIONS_PER_ROUND = 6;
 
-/** The counters under one value of the label `policy`. */
-export class PolicyCounts {
-  facts: PolicyFacts;
-  /** Requests that Envoys have decided by their quotas. */
-  readonly quota = { allowed: 0, denied: 0 };
-  readonly totals = Object.fromEntries(listCounters().map(([name]) => [name, 0])) as Record<
-    CounterName,
-    number
-  >;
-  /** One counter per source, in the order of SOURCES; so is `denied`. */
-  readonly allowed = new Float64Array(SOURCES.length);
-  readonly denied = new Float64Array(SOURCES.length);
-  readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
-
-  constructor(facts: PolicyFacts) {
-    this.facts = facts;
-  }
-}
-
-interface WatchedPolicy {
-  readonly name: string;
-  readonly own: PolicyCounts;
-  /** Receives its events: `own`, or the counters of all other policies. */
-  counts: PolicyCounts;
-  /** Undefined before the first request. */
-  traffic: Traffic | undefined;
-  /** Requests in the current round of BusiestPolicies. */
-  requests: number;
-  overflows: number;
-}
-
-function watch(name: string, facts: PolicyFacts): WatchedPolicy {
-  const own = new PolicyCounts(facts);
-  return { name, own, counts: own, traffic: undefined, requests: 0, overflows: 0 };
+interface DenialLog {
+  add(decision: Decision, cost: Cost): void;
+  addQuota(policy: string, key: string, count: number): void;
 }
 
 /** Counts the events of the library in memory. */
 export class ServiceTelemetry implements InternalTelemetry {
+  readonly #watched = new WatchedPolicies();
+  readonly #listeners: NodeListeners;
+  #rotations = 0;
+
+  readonly policies = this.#watched.byName;
   readonly keys = new DistinctKeys();
-  readonly policies = new Map<string, WatchedPolicy>();
   /** Calls to the store, by operation. */
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
   readonly circuits: StoreCircuits;
-  readonly #listeners: NodeListeners;
-  /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #unknown = watch("", collectPolicyFacts({ limits: [] }, "local"));
-  readonly #busiest = new BusiestPolicies();
-  /** Counts for the policies without series of their own. Undefined until there is one. */
-  #others: PolicyCounts | undefined;
-  #rotations = 0;
-  /** Undefined unless `log.denials` is set. */
-  denialLog:
-    | {
-        add(decision: Decision, cost: Cost): void;
-        addQuota(policy: string, key: string, count: number): void;
-      }
-    | undefined;
   /** The last loss of counts that this node has noticed. */
   loss: { readonly atMs: number; readonly reason: string } | undefined;
-  /** Receives the traffic of each ten seconds, if the history is on. */
+
+  /** The node sets this if `log.denials` is on. */
+  denialLog: DenialLog | undefined;
+  /** The Recorder sets this if the history is on. It receives the traffic of each ten seconds. */
   rotated: ((tallies: readonly PolicyTally[]) => void) | undefined;
-  #lastName = "";
-  #last = this.#unknown;
 
   /** @param policies all configured policies; their counters start at 0 before the first request. */
   constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: NodeListeners = {}) {
     this.circuits = listeners.circuits ?? new StoreCircuits();
     this.#listeners = listeners;
-    const stored = Object.values(policies).filter(isStored);
-    const announces = stored.some(
-      ({ onStoreFailure, source }) => onStoreFailure === "share" || source === "credit",
-    );
-    for (const operation of announces ? [...STORE_OPERATIONS, ANNOUNCE] : STORE_OPERATIONS) {
-      if (stored.length > 0) this.storeCalls.set(operation, { ok: 0, error: 0 });
+    for (const operation of listStoreOperations(Object.values(policies))) {
+      this.storeCalls.set(operation, { ok: 0, error: 0 });
     }
     for (const [name, facts] of Object.entries(policies)) this.setPolicy(name, facts);
   }
 
   /** Adds or changes a policy; without facts, removes it. */
   setPolicy(name: string, facts: PolicyFacts | undefined): void {
-    this.#lastName = "";
-    if (facts === undefined) {
-      this.policies.delete(name);
-      this.#busiest.delete(name);
-      return;
-    }
-    const policy = this.policies.get(name) ?? watch(name, facts);
-    if (!this.policies.has(name)) this.#busiest.add(name);
-    this.policies.set(name, policy);
-    policy.own.facts = facts;
-    this.#route(name, policy);
+    if (facts === undefined) this.#watched.delete(name);
+    else this.#watched.set(name, facts);
   }
 
   /** Call this every ten seconds, aligned to the wall clock, so that each interval is one step of the history. */
   rotate(): void {
     this.keys.rotate();
-    let room = MAX_KEYS;
-    const tallies = [...this.policies.values()].flatMap(({ traffic }) => {
-      const tally = traffic?.rotate(room > 0);
-      room -= tally?.keys.filter(({ denied }) => denied > 0).length ?? 0;
-      return tally ?? [];
-    });
+    const tallies = this.#watched.rotate();
     this.rotated?.(tallies);
+
     this.#rotations += 1;
-    if (this.#rotations % ROTATIONS_PER_ROUND !== 0) return;
-    this.#busiest.advance(this.policies);
-    for (const [name, policy] of this.policies) {
-      policy.requests = 0;
-      this.#route(name, policy);
-    }
+    if (this.#rotations % ROTATIONS_PER_ROUND === 0) this.#watched.chooseBusiest();
   }
 
   /** Returns the traffic since the last rotation, or that of the last minute. */
-  *tallies(period: "tally" | "lastMinute" = "tally"): Steps<PolicyTally[]> {
-    const all = yield* mapSteps([...this.policies.values()], ({ traffic }) => traffic?.[period]());
-    return all.filter((one) => one !== undefined);
-  }
-
-  #route(name: string, policy: WatchedPolicy): void {
-    const isOwn = this.#busiest.has(name);
-    if (!isOwn) this.#others ??= new PolicyCounts(policy.own.facts);
-    policy.counts = isOwn ? policy.own : this.#others!;
-    if (isStored(policy.own.facts)) policy.counts.facts = policy.own.facts;
-    policy.traffic?.setDetailed(isOwn);
+  *tallies(period: "interval" | "lastMinute" = "interval"): Steps<PolicyTally[]> {
+    const tallies = yield* mapSteps([...this.policies.values()], ({ traffic }) =>
+      period === "lastMinute" ? traffic?.lastMinute() : traffic?.currentInterval(),
+    );
+    return tallies.filter((tally) => tally !== undefined);
   }
 
   /** Returns the counters by their label. */
   series(): Map<string, PolicyCounts> {
-    const series = new Map<string, PolicyCounts>();
-    for (const [name, { own }] of this.policies)
-      if (this.#busiest.isShown(name)) series.set(name, own);
-    return this.#others === undefined ? series : series.set(OTHER_POLICIES, this.#others);
+    return this.#watched.series();
   }
 
   onDecision(decision: Decision, cost = 1, byUnit?: Cost): void {
-    const policy = this.#find(decision.policy);
+    const policy = this.#watched.find(decision.policy);
     const { counts } = policy;
-    policy.requests += 1;
+    const source = SOURCE_INDEX[decision.source];
     const bySource = decision.allowed ? counts.allowed : counts.denied;
-    const index = SOURCE_INDEX[decision.source];
-    bySource[index] = bySource[index]! + 1;
+    policy.requests += 1;
+    bySource[source]! += 1;
     if (decision.soft) counts.totals.soft_limited += 1;
     if (decision.nearLimit) counts.totals.near_limit += 1;
-    if (decision.shadow) this.#shadowed(decision);
+    if (decision.shadow) this.#countShadowDenials(decision);
     counts.remaining.observe(decision.remaining);
+
     const { key } = decision;
     const hash = hashOf(key);
-    const traffic = trafficOf(policy);
+    const traffic = policy.ensureTraffic();
     this.keys.add(hash);
-    if (IS_DEGRADED[index]) traffic.outcomes.degraded += 1;
-    if (decision.allowed) traffic.allow(key, hash, cost);
-    else {
+    if (IS_DEGRADED[source]) traffic.countDegraded();
+    if (decision.allowed) {
+      traffic.allow(key, hash, cost);
+    } else {
       counts.totals.hits += 1;
-      traffic.deny(key, hash, REASONS[index] ?? decision.limitName, cost);
+      traffic.deny(key, hash, DENIAL_REASONS[source] ?? decision.limitName, cost);
       this.denialLog?.add(decision, byUnit ?? cost);
     }
   }
 
-  /** The decision of a list may name another policy than the one in shadow mode. */
-  #shadowed(decision: Decision): void {
+  /** If a request checks several policies, its decision may name another policy than the one in shadow mode. */
+  #countShadowDenials(decision: Decision): void {
     for (const part of decision.parts ?? [decision]) {
       if (!part?.shadow) continue;
       this.count("shadow_denied", part.policy);
-      trafficOf(this.#find(part.policy)).wouldDeny(part.key);
+      this.#trafficOf(part.policy).wouldDeny(part.key);
     }
   }
 
+  /** Adds the units that a request has taken from a policy other than that of its decision. */
   alsoCharged(policy: string, key: string, cost: number): void {
-    trafficOf(this.#find(policy)).allow(key, hashOf(key), cost);
+    this.#trafficOf(policy).allow(key, hashOf(key), cost);
   }
 
   /**
@@ -229,28 +149,34 @@ export class ServiceTelemetry implements InternalTelemetry {
    */
   alsoUsed(decision: Decision, units: number, isAllowed: boolean): void {
     const { policy, key } = decision;
-    if (isAllowed && decision.shadow) this.#shadowed(decision);
+    if (isAllowed && decision.shadow) this.#countShadowDenials(decision);
+
     const spent = isCounted(decision) ? units : 0;
-    if (isAllowed || spent > 0)
-      trafficOf(this.#find(policy)).allow(key, hashOf(key), spent, isAllowed ? 1 : 0);
+    const requests = isAllowed ? 1 : 0;
+    if (requests > 0 || spent > 0) this.#trafficOf(policy).allow(key, hashOf(key), spent, requests);
   }
 
+  /** Adds the requests that an Envoy has decided by its quota. Each costs one unit. */
   quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
-    const policy = this.#find(name);
+    const policy = this.#watched.find(name);
     policy.requests += allowed + denied;
     policy.counts.quota.allowed += allowed;
     policy.counts.quota.denied += denied;
-    if (allowed > 0) trafficOf(policy).allow(key, hashOf(key), allowed, allowed);
-    if (denied > 0) trafficOf(policy).deny(key, hashOf(key), "(quota)", 1, denied);
+    if (allowed > 0) policy.ensureTraffic().allow(key, hashOf(key), allowed, allowed);
+    if (denied > 0) policy.ensureTraffic().deny(key, hashOf(key), "(quota)", 1, denied);
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {
-    if (!this.storeCalls.has(operation)) this.storeCalls.set(operation, { ok: 0, error: 0 });
-    this.storeCalls.get(operation)![status] += 1;
+    let calls = this.storeCalls.get(operation);
+    if (calls === undefined) {
+      calls = { ok: 0, error: 0 };
+      this.storeCalls.set(operation, calls);
+    }
+    calls[status] += 1;
   }
 
   count(name: CounterName, policy: string): void {
-    const watched = this.#find(policy);
+    const watched = this.#watched.find(policy);
     watched.counts.totals[name] += 1;
     if (name === "memory_overflow") watched.overflows += 1;
   }
@@ -268,10 +194,14 @@ export class ServiceTelemetry implements InternalTelemetry {
   }
 
   onWarning({ code, message }: Warning): void {
-    if (code === "TIDEGATE_STORE_LOST_DATA")
+    if (code === "TIDEGATE_STORE_LOST_DATA") {
       this.lost("Redis was restarted, flushed, replaced or restored");
-    const cause = code === "TIDEGATE_STORE_FAILED" && this.#listeners.loggedCause?.();
-    if (!cause || !message.includes(cause)) this.#listeners.logger?.warn({ code }, message);
+    }
+
+    const loggedCause =
+      code === "TIDEGATE_STORE_FAILED" ? this.#listeners.loggedCause?.() : undefined;
+    if (loggedCause && message.includes(loggedCause)) return;
+    this.#listeners.logger?.warn({ code }, message);
   }
 
   onThreshold(crossing: Crossing): void {
@@ -294,16 +224,20 @@ export class ServiceTelemetry implements InternalTelemetry {
     if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
   }
 
-  /** Most requests use the same policy as the one before, so the last lookup is cached. */
-  #find(name: string): WatchedPolicy {
-    if (name === this.#lastName) return this.#last;
-    this.#lastName = name;
-    this.#last = this.policies.get(name) ?? this.#unknown;
-    return this.#last;
+  #trafficOf(policy: string): Traffic {
+    return this.#watched.find(policy).ensureTraffic();
   }
 }
 
-function trafficOf(policy: WatchedPolicy): Traffic {
-  policy.traffic ??= new Traffic(policy.name, policy.counts === policy.own);
-  return policy.traffic;
+/** Returns the Redis operations that these policies need, so that their series exist before the first call. */
+function listStoreOperations(policies: readonly PolicyFacts[]): string[] {
+  const stored = policies.filter(isStored);
+  if (stored.length === 0) return [];
+
+  const operations = ["evalsha", "eval", "ping"];
+  // Nodes announce themselves only if a policy divides its limits or its overshoot by their number.
+  const countsNodes = stored.some(
+    ({ onStoreFailure, source }) => onStoreFailure === "share" || source === "credit",
+  );
+  return countsNodes ? [...operations, "announce"] : operations;
 }

@@ -17,17 +17,18 @@ export const CIRCUIT_LEVELS: Readonly<Record<CircuitState, number>> = {
 export interface NodeCircuit {
   readonly node: string;
   readonly state: CircuitState;
+  /** When it last became closed, or stopped being closed. */
   readonly since: string;
 }
 
-/** Whether a node reaches its store. */
+/** Whether this process reaches its store. */
 export interface StoreHealth {
   readonly store: "unknown" | "reachable" | "unavailable";
   readonly reason?: string | undefined;
   readonly circuits: readonly NodeCircuit[];
 }
 
-/** Returns whether a node cannot use its store, or one of the store's servers. */
+/** Returns whether this process cannot use its store, or one of the store's servers. */
 export function hasOutage({ store, circuits }: StoreHealth): boolean {
   return store === "unavailable" || circuits.some(({ state }) => state !== "closed");
 }
@@ -41,6 +42,7 @@ export interface NodeChange extends NodeCircuit {
 
 interface StoreNode {
   readonly circuit: NodeCircuit;
+  /** A node has a circuit for each timeout of its callers. These are their states, by that timeout. */
   readonly states: Map<number, CircuitState>;
   /** Why the circuit is not closed; undefined if it is. */
   readonly reason: string | undefined;
@@ -68,21 +70,25 @@ export class StoreCircuits {
   }
 
   /** Applies the change of one circuit to its node. */
-  change({ node, timeoutMs, state: circuitState, reason }: CircuitChange): void {
-    const last = this.#nodes.get(node);
-    const states = last?.states ?? new Map<number, CircuitState>();
-    states.set(timeoutMs, circuitState);
-    // The worst circuit decides.
-    const state = [...states.values()].sort((a, b) => CIRCUIT_LEVELS[b] - CIRCUIT_LEVELS[a])[0]!;
-    const known = last?.circuit;
-    const before = known?.state ?? "closed";
-    const same = known !== undefined && (before === "closed") === (state === "closed");
-    const circuit = { node, state, since: same ? known.since : this.#timers.timestamp() };
-    this.#nodes.delete(node);
-    if (this.#nodes.size >= MAX_NODES) this.#forgetOne();
+  change(change: CircuitChange): void {
+    const { node, reason } = change;
+    const previous = this.#nodes.get(node);
+    const states = previous?.states ?? new Map<number, CircuitState>();
+    states.set(change.timeoutMs, change.state);
+
+    const before = previous?.circuit.state ?? "closed";
+    const state = [...states.values()].reduce(worseOf);
+    // An outage lasts through all changes between "open" and "half-open".
+    const keepsSince = previous !== undefined && (before === "closed") === (state === "closed");
+    const circuit = {
+      node,
+      state,
+      since: keepsSince ? previous.circuit.since : this.#timers.timestamp(),
+    };
     // The change to "half-open" carries no reason, so keep the previous one.
-    const why = state === "closed" ? undefined : (reason ?? last?.reason);
-    this.#nodes.set(node, { circuit, states, reason: why });
+    const lastingReason = state === "closed" ? undefined : (reason ?? previous?.reason);
+
+    this.#setAsNewest({ circuit, states, reason: lastingReason });
     if (state !== before) this.#changed({ ...circuit, before, reason });
   }
 
@@ -100,10 +106,19 @@ export class StoreCircuits {
     return Array.from(this.#nodes.values(), ({ circuit }) => circuit);
   }
 
-  /** Removes the closed node with the oldest change; if no node is closed, the one with the oldest change. */
-  #forgetOne(): void {
-    const circuits = this.list();
-    const oldest = circuits.find(({ state }) => state === "closed") ?? circuits[0]!;
-    this.#nodes.delete(oldest.node);
+  /** If there are too many nodes, it forgets the oldest closed one, or else the oldest one. */
+  #setAsNewest(storeNode: StoreNode): void {
+    const { node } = storeNode.circuit;
+    this.#nodes.delete(node);
+    if (this.#nodes.size >= MAX_NODES) {
+      const circuits = this.list();
+      const oldest = circuits.find(({ state }) => state === "closed") ?? circuits[0]!;
+      this.#nodes.delete(oldest.node);
+    }
+    this.#nodes.set(node, storeNode);
   }
+}
+
+function worseOf(a: CircuitState, b: CircuitState): CircuitState {
+  return CIRCUIT_LEVELS[b] > CIRCUIT_LEVELS[a] ? b : a;
 }

@@ -1,4 +1,5 @@
-// The traffic of a policy in some period, for the status and the history. Tallies can be added in any order.
+// A tally is the traffic of a policy in some period: its totals and its top keys. The tallies of several periods or
+// nodes can be added. The status and the history show them, and the history stores them as JSON.
 
 import { groupBy } from "tidegate/internal/platform";
 import { estimateDistinctKeys, mergeSketches } from "./distinct-keys.ts";
@@ -38,10 +39,12 @@ export interface PolicyTally {
   readonly policy: string;
   readonly allowed: number;
   readonly denied: number;
+  /** Decisions that were made without the store. */
   readonly degraded: number;
+  /** Requests that only shadow mode has allowed. */
   readonly shadowDenied?: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
-  /** The distinct keys, by sketchToText(). Empty for a policy without details. */
+  /** A HyperLogLog of the distinct keys, from sketchToText(). Only the busiest policies have it, and `keys`. */
   readonly sketch: string;
   readonly keys: readonly KeyTally[];
 }
@@ -83,9 +86,12 @@ export function sumOf<Item>(items: readonly Item[], count: (item: Item) => numbe
 /** Adds up tallies of one policy, oldest first. */
 export function addTallies(all: readonly PolicyTally[]): PolicyTally {
   if (all.length === 1) return all[0]!;
+
   const deniedBy = new Map<string, number>();
-  for (const [name, count] of all.flatMap((tally) => tally.deniedBy))
+  for (const [name, count] of all.flatMap((tally) => tally.deniedBy)) {
     countDenials(deniedBy, name, count);
+  }
+
   const keys = all.flatMap((tally) => tally.keys);
   return {
     policy: all[0]!.policy,
@@ -108,9 +114,18 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
     shadowDenied: (a.shadowDenied ?? 0) + (b.shadowDenied ?? 0) || undefined,
     useScore: a.useScore + b.useScore,
     denialScore: a.denialScore + b.denialScore,
-    denials: a.denials && b.denials ? vote(a.denials, b.denials) : (a.denials ?? b.denials),
-    sinceMs: a.sinceMs && b.sinceMs ? Math.min(a.sinceMs, b.sinceMs) : (a.sinceMs ?? b.sinceMs),
+    denials: combine(a.denials, b.denials, vote),
+    sinceMs: combine(a.sinceMs, b.sinceMs, Math.min),
   };
+}
+
+/** Merges two values, or returns the only one that is defined. */
+function combine<Value>(
+  a: Value | undefined,
+  b: Value | undefined,
+  merge: (a: Value, b: Value) => Value,
+): Value | undefined {
+  return a === undefined || b === undefined ? (a ?? b) : merge(a, b);
 }
 
 /**
@@ -125,10 +140,13 @@ export function trimKeys(tally: PolicyTally, max: typeof TALLY_KEYS): PolicyTall
     .filter((key) => key.units > 0)
     .sort((a, b) => b.useScore - a.useScore || b.units - a.units);
   const kept = new Set([...denied.slice(0, max.denied), ...used.slice(0, max.used)]);
+
+  const bestDroppedUse = used[max.used]?.useScore ?? 0;
+  const bestDroppedDenials = denied[max.denied]?.denialScore ?? 0;
   const keys = Array.from(kept, (keyTally) => ({
     ...keyTally,
-    useScore: Math.max(0, keyTally.useScore - (used[max.used]?.useScore ?? 0)),
-    denialScore: Math.max(0, keyTally.denialScore - (denied[max.denied]?.denialScore ?? 0)),
+    useScore: Math.max(0, keyTally.useScore - bestDroppedUse),
+    denialScore: Math.max(0, keyTally.denialScore - bestDroppedDenials),
   }));
   return { ...tally, keys };
 }
@@ -137,11 +155,18 @@ export function trimKeys(tally: PolicyTally, max: typeof TALLY_KEYS): PolicyTall
 export const KEY_COUNTS = ["denied", "units", "shadowDenied"] as const;
 export type KeyCountName = (typeof KEY_COUNTS)[number];
 
-/** Returns the keys with the highest count of a kind; by default as many as the answers show. */
-export function highestKeys({ keys }: PolicyTally, count: KeyCountName, max = 20): KeyTally[] {
+const SHOWN_KEYS = 20;
+
+/** Returns the keys with the highest count of a kind, and none whose count is 0. */
+export function highestKeys(
+  { keys }: PolicyTally,
+  kind: KeyCountName,
+  max = SHOWN_KEYS,
+): KeyTally[] {
+  const countOf = (keyTally: KeyTally) => keyTally[kind] ?? 0;
   return keys
-    .filter((key) => key[count])
-    .sort((a, b) => b[count]! - a[count]! || (a.key < b.key ? -1 : 1))
+    .filter((keyTally) => countOf(keyTally) !== 0)
+    .sort((a, b) => countOf(b) - countOf(a) || (a.key < b.key ? -1 : 1))
     .slice(0, max);
 }
 
@@ -153,11 +178,13 @@ export function totalsOf(tally: PolicyTally) {
   return { allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys };
 }
 
+const CODE_OF_ZERO = 48;
+
 /** Each register becomes a character, from "0" upwards. */
 export function sketchToText(registers: Uint8Array): string {
-  return String.fromCharCode(...registers.map((rank) => rank + 48));
+  return String.fromCharCode(...registers.map((rank) => rank + CODE_OF_ZERO));
 }
 
 function sketchFromText(text: string): Uint8Array {
-  return Buffer.from(text, "latin1").map((code) => code - 48);
+  return Buffer.from(text, "latin1").map((code) => code - CODE_OF_ZERO);
 }

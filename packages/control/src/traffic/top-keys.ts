@@ -1,6 +1,9 @@
 // Finds the most frequent keys in constant memory. Source: Metwally et al., "Efficient computation of frequent
 // and top-k elements in data streams" (Space-Saving), 2005. Each key competes within one small set, as in a processor's
 // cache, so that a decision needs no lookup in a Map.
+//
+// A new key evicts the key with the lowest count in its set, and inherits that count, so that it can stay a while.
+// The slots are parallel arrays, so that add() allocates nothing.
 
 import { type KeyDenials, vote } from "./tally.ts";
 
@@ -18,6 +21,7 @@ export class TopKeys {
   /** By slot; only `deny` writes them. */
   readonly #denials: KeyDenials[];
 
+  /** `sets` is a power of two, and `ways` is the number of slots in each set. */
   constructor({ sets, ways } = { sets: 64, ways: 8 }) {
     const slots = sets * ways;
     this.#sets = sets;
@@ -30,31 +34,33 @@ export class TopKeys {
     this.#denials = new Array(slots);
   }
 
-  /** Returns the slot of the key. */
+  /** Adds `count` to a key, for example its units, and returns its slot. */
   add(key: string, hash: number, count: number, requests = 1): number {
     const counts = this.#counts;
-    const first = (hash & (this.#sets - 1)) * this.#ways;
-    let min = first;
+    const first = this.#firstSlot(hash);
+    let lowest = first;
     for (let slot = first; slot < first + this.#ways; slot += 1) {
       if (this.#hashes[slot] === hash && this.#keys[slot] === key) {
         counts[slot]! += count;
         this.#requests[slot]! += requests;
         return slot;
       }
-      if (counts[slot]! < counts[min]!) min = slot;
+      if (counts[slot]! < counts[lowest]!) lowest = slot;
     }
-    this.#keys[min] = key;
-    this.#hashes[min] = hash;
-    this.#inherited[min] = counts[min]!;
-    counts[min]! += count;
-    this.#requests[min] = requests;
-    return min;
+
+    this.#keys[lowest] = key;
+    this.#hashes[lowest] = hash;
+    this.#inherited[lowest] = counts[lowest]!;
+    counts[lowest]! += count;
+    this.#requests[lowest] = requests;
+    return lowest;
   }
 
   /** Like add(), for denied requests. */
   deny(key: string, hash: number, limitName: string, cost: number, requests: number): void {
     const slot = this.add(key, hash, requests, requests);
     const denials = { limitName, lead: requests, cost };
+    // If the key has just taken the slot, the stored denials are those of the evicted key.
     const isNew = this.#requests[slot] === requests;
     this.#denials[slot] = isNew ? denials : vote(this.#denials[slot]!, denials);
   }
@@ -64,10 +70,10 @@ export class TopKeys {
     key: string,
     hash: number,
   ): { count: number; requests: number; denials?: KeyDenials | undefined } {
-    const first = (hash & (this.#sets - 1)) * this.#ways;
+    const first = this.#firstSlot(hash);
     for (let slot = first; slot < first + this.#ways; slot += 1) {
       if (this.#keys[slot] !== key) continue;
-      const count = this.#counts[slot]! - this.#inherited[slot]!;
+      const count = this.#certainCount(slot);
       return { count, requests: this.#requests[slot]!, denials: this.#denials[slot] };
     }
     return { count: 0, requests: 0 };
@@ -75,11 +81,9 @@ export class TopKeys {
 
   /** Returns the keys with the highest counts, not including inherited ones. */
   highest(max: number): string[] {
-    const countAt = (slot: number) => this.#counts[slot]! - this.#inherited[slot]!;
-    const slots: number[] = [];
-    for (let slot = 0; slot < this.#keys.length; slot += 1) if (countAt(slot) > 0) slots.push(slot);
-    return slots
-      .sort((a, b) => countAt(b) - countAt(a))
+    return [...this.#keys.keys()]
+      .filter((slot) => this.#certainCount(slot) > 0)
+      .sort((a, b) => this.#certainCount(b) - this.#certainCount(a))
       .slice(0, max)
       .map((slot) => this.#keys[slot]!);
   }
@@ -89,5 +93,14 @@ export class TopKeys {
     this.#counts.fill(0);
     this.#inherited.fill(0);
     this.#requests.fill(0);
+  }
+
+  #firstSlot(hash: number): number {
+    const set = hash & (this.#sets - 1);
+    return set * this.#ways;
+  }
+
+  #certainCount(slot: number): number {
+    return this.#counts[slot]! - this.#inherited[slot]!;
   }
 }

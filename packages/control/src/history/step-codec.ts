@@ -1,0 +1,125 @@
+// The stored form of a step of the history: a version, then its JSON, compressed by Brotli, in Base64. A step that is
+// too large is trimmed, level by level, until it fits. A writer that loses a swap may append its data as another line.
+
+import { hash } from "node:crypto";
+import { promisify } from "node:util";
+import { brotliCompress, brotliDecompress, constants } from "node:zlib";
+import { inSlices, mapSteps, type Steps, systemTimers, type Timers } from "../base/timers.ts";
+import { VERSION_LENGTH } from "../cluster/cluster.ts";
+import { MAX_KEYS, sumOf, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import { addSteps, contains, EMPTY, type Span, type Step } from "./step.ts";
+
+/** Just under a size class of Redis's allocator, 20 KiB. */
+export const MAX_STEP_BYTES = 20_000;
+export const MAX_SPANS = 200;
+const MAX_POLICIES = 1_000;
+const MAX_JSON_BYTES = 2 ** 24;
+/** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
+const FORMAT = 1;
+
+/** How many keys each policy keeps at each level. Beyond the last, each level halves the policies and the spans. */
+const KEYS_BY_LEVEL = [
+  TALLY_KEYS,
+  ...[500, 350, 200, 100, 50].map((denied) => ({ ...TALLY_KEYS, denied })),
+  { denied: 20, used: 5 },
+  { denied: 10, used: 3 },
+  { denied: 10, used: 1 },
+  { denied: 5, used: 1 },
+  { denied: 2, used: 1 },
+  { denied: 1, used: 0 },
+];
+
+/**
+ * Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread.
+ * @param startMs the start of the step. It is left out for a single interval.
+ */
+export async function pack(step: Step, timers: Timers, startMs = Infinity): Promise<string> {
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
+  for (let level = step.level; ; level += 1) {
+    const trimmed = await inSlices(trim(step, level, startMs), timers);
+    // So many keys would hardly fit, so skip the compression.
+    if (sumOf(trimmed.tallies, ({ keys }) => keys.length) > MAX_KEYS) continue;
+
+    const json = JSON.stringify({ format: FORMAT, ...trimmed });
+    const bytes = await promisify(brotliCompress)(json, { params });
+    const packed = versionOf(bytes) + bytes.toString("base64");
+    if (packed.length <= MAX_STEP_BYTES) return packed;
+  }
+}
+
+export async function packSum(
+  steps: readonly Step[],
+  timers: Timers,
+  startMs?: number,
+): Promise<string> {
+  return pack(await inSlices(addSteps(steps), timers), timers, startMs);
+}
+
+/** Adds up the lines of a stored step. A missing step is empty. */
+export async function unpack(packed: string | null): Promise<Step> {
+  const steps: Step[] = [];
+  for (const line of packed?.split("\n") ?? []) {
+    const step = await unpackLine(line);
+    // A write that timed out may arrive after its retry.
+    const isDuplicate = step.writers.some((writer) =>
+      steps.some((other) => contains(other, writer)),
+    );
+    if (!isDuplicate) steps.push(step);
+  }
+
+  if (steps.length <= 1) return steps[0] ?? EMPTY;
+  return inSlices(addSteps(steps), systemTimers);
+}
+
+export function hasAppendedLines(packed: string | null): boolean {
+  return packed?.includes("\n") === true;
+}
+
+/** A damaged line counts as a step that has lost everything. */
+async function unpackLine(line: string): Promise<Step> {
+  const damaged = { ...EMPTY, isCut: true };
+  try {
+    const bytes = Buffer.from(line.slice(VERSION_LENGTH), "base64");
+    if (!line.startsWith(versionOf(bytes))) return damaged;
+
+    const json = await promisify(brotliDecompress)(bytes, { maxOutputLength: MAX_JSON_BYTES });
+    const { format, ...step } = JSON.parse(json.toString());
+    return format > FORMAT ? { ...EMPTY, isNewer: true } : { ...EMPTY, ...step };
+  } catch {
+    return damaged;
+  }
+}
+
+/** The version is a hash of the content. It also serves as a checksum, because Brotli has none. */
+function versionOf(bytes: Buffer): string {
+  return hash("sha256", bytes).slice(0, VERSION_LENGTH);
+}
+
+function* trim(step: Step, level: number, startMs: number): Steps<Step> {
+  const keyLevel = Math.min(level, KEYS_BY_LEVEL.length - 1);
+  const halvings = level - keyLevel;
+
+  const busiest = step.tallies
+    .toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed)
+    .slice(0, MAX_POLICIES >> halvings);
+  const { spans, isCut: areSpansCut } = trimSpans(step.spans, MAX_SPANS >> halvings, startMs);
+  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, KEYS_BY_LEVEL[keyLevel]!));
+
+  const isCut = step.isCut || areSpansCut || tallies.length < step.tallies.length;
+  return { ...step, tallies, spans, level, isCut };
+}
+
+/**
+ * Keeps faults first, and short jobs last: processes that have started and stopped within the step. To drop those
+ * leaves no gap, because their requests stay counted. An older process must keep its stop, or it would seem to have
+ * crashed.
+ */
+function trimSpans(all: readonly Span[], max: number, startMs: number) {
+  const isShortJob = ({ kind, isOver, atMs }: Span) => kind === "node" && isOver && atMs >= startMs;
+  const isFault = ({ kind }: Span) => kind === "outage" || kind === "loss";
+
+  const others = all.filter((span) => !isFault(span) && !isShortJob(span));
+  const needed = [...all.filter(isFault), ...others];
+  const spans = [...needed, ...all.filter(isShortJob)].slice(0, max);
+  return { spans, isCut: needed.length > max };
+}

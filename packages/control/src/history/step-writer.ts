@@ -1,0 +1,84 @@
+// Adds the intervals of this process to the stored steps, by compare and swap, because other nodes write to the same
+// steps. Each step names the last interval that it has from each process, so a repeated write adds nothing.
+
+import { toMs } from "../base/dates.ts";
+import { drawBytes } from "../base/random.ts";
+import type { Timers } from "../base/timers.ts";
+import type { StepStore } from "../cluster/cluster.ts";
+import { type Interval, type RecorderSettings, unpackTraffic } from "./interval.ts";
+import { contains, expiryOf, nameOf, type Step, startOf, TIERS } from "./step.ts";
+import { hasAppendedLines, pack, packSum, unpack } from "./step-codec.ts";
+
+/** After so many conflicts with other nodes, a write fails, and is repeated with the next interval. */
+const MAX_ATTEMPTS = 16;
+
+export interface StepWriterOptions {
+  readonly settings: RecorderSettings;
+  readonly store: StepStore;
+  readonly timers: Timers;
+}
+
+/** An interval in the forms that a write needs. */
+interface Addition {
+  readonly interval: Interval;
+  readonly step: Step;
+  readonly packed: string;
+}
+
+export class StepWriter {
+  /** The number of replies from the store. It shows whether a slow write makes progress. */
+  replies = 0;
+  readonly #options: StepWriterOptions;
+  readonly #id = drawBytes(6).toString("base64");
+
+  constructor(options: StepWriterOptions) {
+    this.#options = options;
+  }
+
+  /** Adds an interval to one step of each length. */
+  async write(interval: Interval): Promise<void> {
+    const step = await this.toStep(interval);
+    const packed = await pack(step, this.#options.timers);
+    for (const { stepMs } of TIERS) await this.#addToStep(stepMs, { interval, step, packed });
+  }
+
+  /** Returns a step that has only this interval. */
+  async toStep(interval: Interval): Promise<Step> {
+    const traffic = await unpackTraffic(interval);
+    return { ...traffic, spans: interval.spans, writers: [[this.#id, interval.sequence]] };
+  }
+
+  isWritten(interval: Interval, stored: Step): boolean {
+    return contains(stored, [this.#id, interval.sequence]);
+  }
+
+  async #addToStep(stepMs: number, { interval, step, packed }: Addition): Promise<void> {
+    const { store, settings, timers } = this.#options;
+    const startMs = startOf(interval.sinceMs, stepMs);
+    const name = nameOf(stepMs, startMs);
+    const ttlMs = expiryOf(name, settings.keep) - toMs(timers.timestamp());
+    if (ttlMs <= 0) return;
+
+    let isWritten = false;
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+      const [before = null] = await store.get([name]);
+      this.replies += 1;
+      const stored = await unpack(before);
+      if (stored.isNewer) return;
+
+      // After a lost swap, the store may have appended the interval as a line. Then only the merge remains to be done.
+      isWritten = this.isWritten(interval, stored);
+      if (isWritten && !hasAppendedLines(before)) return;
+
+      const after = await packSum(isWritten ? [stored] : [stored, step], timers, startMs);
+      const isDone = await store.swap(name, {
+        before,
+        after,
+        part: isWritten ? "" : packed,
+        ttlMs,
+      });
+      if (isDone) return;
+    }
+    if (!isWritten) throw new Error("other nodes were writing at the same time");
+  }
+}
