@@ -4,7 +4,7 @@
 export const RETENTION_MS = 15_000;
 /** The most entries of a page. If a page is full, more may follow. */
 export const PAGE_ENTRIES = 64;
-const MAX_CHARACTERS = 33_554_432;
+const MAX_CHARACTERS = 2 ** 25;
 
 /** Entries of the log, oldest first. Positions rise, and are above 0. */
 export type ClaimPage = readonly (readonly [position: number, ageMs: number, text: string])[];
@@ -24,17 +24,21 @@ export function memoryClaimLog(now: () => number): ClaimLog {
   return async (text, after) => {
     const nowMs = now();
     const from = after > last ? 1 : after + 1;
+
+    // Drop old entries, and more if the log is too large.
     for (; first <= last; first += 1) {
       const oldest = entries.get(first)!;
       if (nowMs - oldest.atMs < RETENTION_MS && characters < MAX_CHARACTERS) break;
       characters -= oldest.text.length;
       entries.delete(first);
     }
+
     if (text !== "") {
       last += 1;
       characters += text.length;
       entries.set(last, { atMs: nowMs, text });
     }
+
     const start = Math.max(first, from);
     return Array.from({ length: Math.min(PAGE_ENTRIES, last + 1 - start) }, (_, index) => {
       const entry = entries.get(start + index)!;

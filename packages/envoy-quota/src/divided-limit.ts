@@ -1,5 +1,6 @@
-// The rule that divides the limit of one key among Envoys: take, then give. A share grows only into room that the other
-// Envoys have confirmed to be free, and that this node has claimed before any other node.
+// Divides the limit of one key among the buckets of many Envoys. Each bucket has a target share, by its demand. Shares
+// shrink first and grow afterwards: a share grows only into room that other Envoys have acknowledged to be free, and
+// that this node has claimed before any other node. So the shares stay within the limit, except for newcomers.
 
 import type { QuotaJob } from "./job-queue.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
@@ -13,18 +14,18 @@ export const LIFETIME_MS = 12_000;
 /** A share counts for this long after the last report. */
 export const COUNTED_MS = LIFETIME_MS + 1_000;
 
-/** This part of a limit is divided equally, so that no share is 0. */
-const EQUAL_PART = 0.01;
-/** Newcomers may overdraw a limit by this part. Without an assignment, Envoy would allow everything. */
+/** This fraction of a limit is divided equally, so that no share is 0. */
+const EQUAL_FRACTION = 0.01;
+/** Newcomers may overdraw a limit by this fraction. Without an assignment, Envoy would allow everything. */
 const OVERDRAFT = 0.25;
 /** A smaller change waits for the Envoy's next report. */
 const LARGE_CHANGE = 0.1;
 /** A smaller change is not even sent to make room for a newcomer. */
 const SMALL_CHANGE = 0.01;
 /** Envoy rounds its tokens down at each change. So a change waits until it would have moved this many. */
-const WORTH_TOKENS = 2;
+const MIN_MOVED_TOKENS = 2;
 
-/** The Envoys of one node on one limit, or the sum of several nodes. */
+/** A node's statement to the others about one limit, or the sum of several such statements. */
 export interface Claim {
   /** The most that the node may have assigned. */
   share: number;
@@ -59,9 +60,9 @@ export interface Member {
   share: number;
   /** The largest share that may be in force: a smaller one counts only after its acknowledgement. */
   counted: number;
-  reportedMs: number;
+  /** When its share last changed. */
   changedMs: number;
-  /** Whether it gets a message even if its share stays. */
+  /** Whether it gets a message even if its share stays: after a report, or a change of the limit. */
   isDue: boolean;
   /** Returns whether its Envoy may get a message that it has not asked for. */
   mayPush(nowMs: number): boolean;
@@ -69,116 +70,156 @@ export interface Member {
   send(nowMs: number): void;
 }
 
-/** Reasons to shrink shares soon: a newcomer waits for room, or all shares together exceed the limit. */
-type Need = { readonly isAwaited: boolean; readonly isOverdrawn: boolean };
+/** Reasons to shrink shares soon. */
+interface Pressure {
+  readonly hasWaitingNewcomer: boolean;
+  /** All shares together exceed the limit. */
+  readonly isOverdrawn: boolean;
+}
 
 /** The limit of one key, with its members on this node. */
 export class DividedLimit {
+  readonly id: string;
   readonly members = new Set<Member>();
-  /** The share that this node may assign: the part of its claim that no earlier claim contests. */
+  /** The whole limit. */
+  quota: QuotaLimit;
+  /** The share that this node may assign: as much of its claim as no earlier claim contests. */
   granted = 0;
   /** The last claim that was sent; undefined if it must be sent again. */
   published: Claim | undefined;
-  limit: QuotaLimit;
-  /** Whether a large change waits. */
-  #isPostponed = false;
-  readonly #findLimit: () => QuotaLimit;
+  #hasPostponedChange = false;
+  readonly #findQuota: () => QuotaLimit;
 
-  constructor(findLimit: () => QuotaLimit) {
-    this.#findLimit = findLimit;
-    this.limit = findLimit();
+  constructor(id: string, findQuota: () => QuotaLimit) {
+    this.id = id;
+    this.#findQuota = findQuota;
+    this.quota = findQuota();
   }
 
   /** Follows a change of the policy. Returns whether assignments or the claim wait to be sent. */
   refresh(): boolean {
-    const { capacity, perSecond } = this.limit;
-    this.limit = this.#findLimit();
-    const isChanged = capacity !== this.limit.capacity || perSecond !== this.limit.perSecond;
-    if (isChanged) for (const member of this.members) member.isDue = true;
-    return isChanged || this.#isPostponed || this.published === undefined;
+    const before = this.quota;
+    this.quota = this.#findQuota();
+    const isChanged =
+      before.capacity !== this.quota.capacity || before.perSecond !== this.quota.perSecond;
+    if (isChanged) {
+      for (const member of this.members) member.isDue = true;
+    }
+    return isChanged || this.#hasPostponedChange || this.published === undefined;
   }
 
   /** Returns this node's claim: its shares, and as much room for their targets as the other nodes leave. */
   claim(others: Claim): Claim {
-    const ownClaim = this.#sum();
-    let wanted = ownClaim.share;
-    for (const [{ counted }, target] of this.#targets(ownClaim, others))
-      wanted += Math.max(0, target - counted);
-    return { ...ownClaim, share: Math.max(ownClaim.share, Math.min(wanted, WHOLE - others.share)) };
+    const local = this.#sumMembers();
+    let wanted = local.share;
+    for (const { member, target } of this.#computeTargets(local, others)) {
+      wanted += Math.max(0, target - member.counted);
+    }
+    const available = WHOLE - others.share;
+    return { ...local, share: Math.max(local.share, Math.min(wanted, available)) };
   }
 
   /** Moves the members towards their targets, within the share `granted`. */
   *assign(others: Claim, granted: number, nowMs: number): QuotaJob {
-    const ownClaim = this.#sum();
-    const need = {
-      isAwaited: ownClaim.waiting + others.waiting > 0,
-      isOverdrawn: ownClaim.share + others.share > WHOLE,
+    const local = this.#sumMembers();
+    const pressure = {
+      hasWaitingNewcomer: local.waiting + others.waiting > 0,
+      isOverdrawn: local.share + others.share > WHOLE,
     };
-    let counted = ownClaim.share;
-    this.#isPostponed = false;
-    for (const [member, target] of this.#targets(ownClaim, others)) {
+    let assigned = local.share;
+    this.#hasPostponedChange = false;
+
+    for (const { member, target } of this.#computeTargets(local, others)) {
       yield;
-      const room = member.state === "returned" ? 0 : Math.max(0, granted - counted);
+      const room = member.state === "returned" ? 0 : Math.max(0, granted - assigned);
       let share = Math.min(target, member.counted + room);
-      if (member.share === 0)
-        share = Math.max(share, this.#firstShare(member, target, counted + others.share));
-      else if (!this.#shouldChange(member, share, need, nowMs)) share = member.share;
-      if (member.state === "new" && share >= (1 - LARGE_CHANGE) * target) member.state = "settled";
+      if (member.share === 0) {
+        share = Math.max(share, this.#firstShare(member, target, assigned + others.share));
+      } else {
+        const verdict = this.#judgeChange(member, share, pressure, nowMs);
+        if (verdict === "postpone") this.#hasPostponedChange = true;
+        if (verdict !== "send") share = member.share;
+      }
+
+      const isNearTarget = share >= (1 - LARGE_CHANGE) * target;
+      if (member.state === "new" && isNearTarget) member.state = "settled";
       if (share === member.share && !member.isDue) continue;
-      if (share !== member.share) member.changedMs = nowMs;
-      counted += Math.max(0, share - member.counted);
-      member.counted = Math.max(member.counted, share);
-      member.share = share;
-      member.send(nowMs);
+
+      assigned += Math.max(0, share - member.counted);
+      sendShare(member, share, nowMs);
     }
   }
 
-  #sum(): Claim {
+  #sumMembers(): Claim {
     const sum = emptyClaim();
     for (const { state, counted, demand } of this.members) {
       sum.share += counted;
       if (state === "left") continue;
       sum.envoys += 1;
       if (state === "new") sum.waiting += 1;
-      if (demand !== undefined) sum.measured += 1;
-      sum.demand += demand ?? 0;
+      if (demand !== undefined) {
+        sum.measured += 1;
+        sum.demand += demand;
+      }
     }
     return sum;
   }
 
   /**
-   * A target is a member's demand, scaled down if all demands exceed the rate, plus an equal part of the rest. An
-   * unknown demand counts as the average.
+   * A target is a member's demand, scaled down if all demands exceed the rate, plus an equal split of the rest. An
+   * unknown demand counts as the average. With a rate of 100, demands of 10 and 30 get 40 % and 60 %.
    */
-  #targets(ownClaim: Claim, others: Claim): [Member, number][] {
-    const envoys = ownClaim.envoys + others.envoys;
-    const average =
-      (ownClaim.demand + others.demand) / Math.max(1, ownClaim.measured + others.measured);
-    const scale = Math.max((average * envoys) / (1 - EQUAL_PART), this.limit.perSecond) || 1;
+  #computeTargets(local: Claim, others: Claim): { member: Member; target: number }[] {
+    const envoys = local.envoys + others.envoys;
+    const averageDemand =
+      (local.demand + others.demand) / Math.max(1, local.measured + others.measured);
+    const totalDemand = averageDemand * envoys;
+    // The rate that the whole limit stands for. For a blocked key without demand, any number but 0 will do.
+    const wholeRate = Math.max(totalDemand / (1 - EQUAL_FRACTION), this.quota.perSecond) || 1;
+
     const present = [...this.members].filter(({ state }) => state !== "left");
     return present.map((member) => {
-      const part = 1 / envoys + ((member.demand ?? average) - average) / scale;
-      return [member, Math.max(1, Math.floor(WHOLE * part))];
+      const aboveAverage = (member.demand ?? averageDemand) - averageDemand;
+      const fraction = 1 / envoys + aboveAverage / wholeRate;
+      return { member, target: Math.max(1, Math.floor(WHOLE * fraction)) };
     });
   }
 
   /** Returns the share that a member gets without room. One that returns already has its share from the lost stream. */
-  #firstShare({ state, earlierRate }: Member, target: number, counted: number): number {
-    const overdraft = Math.min(OVERDRAFT * target, (1 + OVERDRAFT) * WHOLE - counted);
-    const earlier = state === "returned" ? (WHOLE * earlierRate) / this.limit.perSecond || 0 : 0;
-    return Math.max(1, Math.floor(Math.min(target, Math.max(overdraft, earlier))));
+  #firstShare({ state, earlierRate }: Member, target: number, assignedByAll: number): number {
+    const overdraft = Math.min(OVERDRAFT * target, (1 + OVERDRAFT) * WHOLE - assignedByAll);
+    // The quotient is NaN if both rates are 0, or both are infinite.
+    const earlierShare =
+      state === "returned" ? (WHOLE * earlierRate) / this.quota.perSecond || 0 : 0;
+    return Math.max(1, Math.floor(Math.min(target, Math.max(overdraft, earlierShare))));
   }
 
-  #shouldChange(member: Member, share: number, need: Need, nowMs: number): boolean {
+  /** A postponed change is tried again at the next refresh. A skipped one waits for another reason to assign. */
+  #judgeChange(
+    member: Member,
+    share: number,
+    pressure: Pressure,
+    nowMs: number,
+  ): "send" | "postpone" | "skip" {
     const difference = Math.abs(share - member.share);
     const isLarge = difference > LARGE_CHANGE * member.share;
-    if (member.state === "new") return isLarge;
-    if (need.isAwaited && share < member.share) return difference > SMALL_CHANGE * member.share;
-    const tokens =
-      (this.limit.perSecond * (difference / WHOLE) * (nowMs - member.changedMs)) / 1_000;
-    const isWorth = tokens >= WORTH_TOKENS || (need.isOverdrawn && isLarge);
-    const isNow = isWorth && (member.isDue || (isLarge && member.mayPush(nowMs)));
-    if (isLarge && !isNow) this.#isPostponed = true;
-    return isNow;
+    if (member.state === "new") return isLarge ? "send" : "skip";
+
+    const makesRoom = pressure.hasWaitingNewcomer && share < member.share;
+    if (makesRoom) return difference > SMALL_CHANGE * member.share ? "send" : "skip";
+
+    const movedTokens =
+      (this.quota.perSecond * (difference / WHOLE) * (nowMs - member.changedMs)) / 1_000;
+    const isWorthwhile = movedTokens >= MIN_MOVED_TOKENS || (pressure.isOverdrawn && isLarge);
+    const maySend = member.isDue || (isLarge && member.mayPush(nowMs));
+    if (isWorthwhile && maySend) return "send";
+    return isLarge ? "postpone" : "skip";
   }
+}
+
+function sendShare(member: Member, share: number, nowMs: number): void {
+  if (share !== member.share) member.changedMs = nowMs;
+  member.counted = Math.max(member.counted, share);
+  member.share = share;
+  member.send(nowMs);
 }

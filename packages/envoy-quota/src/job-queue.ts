@@ -6,11 +6,18 @@ import type { Timer } from "tidegate/internal";
 /** Work that yields wherever it may pause. */
 export type QuotaJob = Generator<undefined, void, undefined>;
 
+interface QueuedJob {
+  readonly steps: QuotaJob;
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
 const SLICE_MS = 2;
 
 export class JobQueue {
   readonly #timer: Timer & { now(): number };
-  readonly #jobs = new Set<{ job: QuotaJob; resolve(): void; reject(error: unknown): void }>();
+  /** In order. The first one is running or paused. */
+  readonly #jobs = new Set<QueuedJob>();
   /** Time of all steps since the last pause. Many short jobs may share one tick of the event loop. */
   #usedMs = 0;
 
@@ -19,28 +26,40 @@ export class JobQueue {
   }
 
   /** Starts the job at once if no other one waits. */
-  run(job: QuotaJob): Promise<void> {
+  run(steps: QuotaJob): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#jobs.add({ job, resolve, reject }).size === 1) this.#continue();
+      const wasIdle = this.#jobs.size === 0;
+      this.#jobs.add({ steps, resolve, reject });
+      if (wasIdle) this.#runSlice();
     });
   }
 
-  #continue(): void {
+  #runSlice(): void {
     const startMs = this.#timer.now() - this.#usedMs;
     for (const job of this.#jobs) {
-      try {
-        do {
-          if (this.#timer.now() - startMs < SLICE_MS) continue;
-          this.#usedMs = 0;
-          this.#timer.after(0, () => this.#continue());
-          return;
-        } while (!job.job.next().done);
-        job.resolve();
-      } catch (error) {
-        job.reject(error);
+      if (this.#advance(job, startMs) === "paused") {
+        this.#usedMs = 0;
+        this.#timer.after(0, () => this.#runSlice());
+        return;
       }
       this.#jobs.delete(job);
     }
     this.#usedMs = this.#timer.now() - startMs;
+  }
+
+  /** Runs a job until it settles, or the slice is over. */
+  #advance(job: QueuedJob, sliceStartMs: number): "settled" | "paused" {
+    try {
+      while (this.#timer.now() - sliceStartMs < SLICE_MS) {
+        if (job.steps.next().done) {
+          job.resolve();
+          return "settled";
+        }
+      }
+      return "paused";
+    } catch (error) {
+      job.reject(error);
+      return "settled";
+    }
   }
 }

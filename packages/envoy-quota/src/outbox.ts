@@ -1,0 +1,70 @@
+// Collects the assignments for one Envoy into messages, and finds out when Envoy has received them. That matters if a
+// share shrinks: its room may go to another Envoy only once this one has stopped using it.
+
+import type { Member } from "./divided-limit.ts";
+import type { Assignment, EnvoyLink } from "./envoy-link.ts";
+import type { QuotaJob } from "./job-queue.ts";
+
+/** Time between messages that Envoy has not asked for. With reports and replies, that is below one a second. */
+const PUSH_EVERY_MS = 2_000;
+
+export class Outbox<Bucket extends Member & { readonly name: string }> {
+  readonly #link: EnvoyLink;
+  /** The next message, by the name of the bucket. Undefined abandons the bucket. */
+  readonly #message = new Map<string, Assignment | undefined>();
+  /** Buckets with an assignment after the last request for an acknowledgement. */
+  readonly #unconfirmed = new Set<Bucket>();
+  /** At most one request for an acknowledgement is in flight. */
+  #isConfirming = false;
+  #pushedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(link: EnvoyLink) {
+    this.#link = link;
+  }
+
+  add(bucket: Bucket, assignment: Assignment | undefined): void {
+    this.#message.set(bucket.name, assignment);
+    this.#unconfirmed.add(bucket);
+  }
+
+  /** For a bucket that the node does not track, and so needs no acknowledgement for. */
+  addUntracked(name: string, assignment: Assignment | undefined): void {
+    this.#message.set(name, assignment);
+  }
+
+  forget(bucket: Bucket): void {
+    this.#unconfirmed.delete(bucket);
+  }
+
+  /** A push is an assignment that answers no report. It is free if a message is about to be sent anyway. */
+  mayPush(nowMs: number): boolean {
+    return this.#message.size > 0 || nowMs - this.#pushedMs >= PUSH_EVERY_MS;
+  }
+
+  recordPush(nowMs: number): void {
+    this.#pushedMs = nowMs;
+  }
+
+  /**
+   * Sends all new assignments in one message. If shares have shrunk, it asks for an acknowledgement, and later passes
+   * their buckets to `onReceived`, which must lead to a call of endConfirmation().
+   */
+  *flush(onReceived: (shrunk: readonly Bucket[]) => void): QuotaJob {
+    if (this.#message.size > 0) yield* this.#link.send(this.#message) ?? [];
+    this.#message.clear();
+    if (this.#isConfirming) return;
+
+    const shrunk = [...this.#unconfirmed].filter(({ share, counted }) => share < counted);
+    this.#unconfirmed.clear();
+    if (shrunk.length === 0) return;
+
+    this.#isConfirming = true;
+    this.#link.confirm(() => onReceived(shrunk));
+  }
+
+  /** Ends the request in flight. Returns those of its buckets that have not got another assignment meanwhile. */
+  endConfirmation(shrunk: readonly Bucket[]): Bucket[] {
+    this.#isConfirming = false;
+    return shrunk.filter((bucket) => !this.#unconfirmed.has(bucket));
+  }
+}
