@@ -1,11 +1,8 @@
 // The limiter of an application as a node without ports. It follows the log of changes, reports its traffic and writes
 // the history, with the same code as the service.
 
-import { hostname } from "node:os";
-import { threadId } from "node:worker_threads";
 import type { Limiter, Warning } from "tidegate";
 import type { DashboardHandle, StoreLink } from "tidegate/internal";
-import { sharedByCopies } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
   type Change,
@@ -16,63 +13,78 @@ import {
   POLL_MS,
   Recorder,
   ROTATE_EVERY_MS,
-  runAction,
   ServiceTelemetry,
   SharedClock,
   type StoreHealth,
   writeReport,
 } from "tidegate-control";
-import { type Logger, sleep, systemTimers as timers, toMs } from "tidegate-control/base";
+import { type Logger, sleep, systemTimers as timers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import manifest from "../package.json" with { type: "json" };
+import { runActionIfOurs } from "./action-runner.ts";
 import { CodePolicies } from "./code-policies.ts";
+import { reserveNodeName } from "./node-name.ts";
 import { Publisher } from "./publisher.ts";
 import { beforeExit } from "./runtime/host.ts";
 import { WatchedRedis } from "./watched-redis.ts";
 
-type Parts = DashboardHandle & { readonly link: StoreLink };
+/** The internals of a limiter that has a Redis. */
+type LinkedHandle = DashboardHandle & { readonly link: StoreLink };
 
 /** The start tries to reach Redis for this long. */
-const START_MS = 3_000;
+const START_TIMEOUT_MS = 3_000;
 /** Dozens of processes may stop together, and starve each other. */
-const LAST_WRITE_MS = 8_000;
+const LAST_WRITE_TIMEOUT_MS = 8_000;
+const PUBLISHER_TICK_MS = 1_000;
+/** An application has no frontends that could restrict its policies. */
 const NO_RULES = { validate() {}, keyForms: new Map() };
 
 export class ApplicationNode {
+  /** Resolves once the operator's changes are in force, or Redis has proved unreachable. */
   readonly ready: Promise<void>;
   readonly clock = new SharedClock(timers);
   readonly #limiter: Limiter;
-  readonly #parts: Parts;
+  readonly #handle: LinkedHandle;
   readonly #redis: WatchedRedis;
-  readonly #telemetry = new ServiceTelemetry(
-    {},
-    { overload: { shed: () => (this.#shedAtMs = timers.now()) } },
-  );
   readonly #logger: Logger;
+  readonly #telemetry: ServiceTelemetry;
   readonly #control: Follower;
   readonly #cluster: ThroughRedis;
   readonly #recorder: Recorder;
-  readonly #stops: (() => unknown)[] = [];
+  readonly #cleanups: readonly (() => unknown)[];
+  /** When the limiter last denied a request because of overload. */
   #shedAtMs = Number.NEGATIVE_INFINITY;
-  #closed: Promise<void> | undefined;
+  /** Set by the first call of close(). */
+  #closing: Promise<void> | undefined;
 
-  constructor(limiter: Limiter, parts: Parts, application: string) {
-    const { context, link, region } = parts;
+  constructor(limiter: Limiter, handle: LinkedHandle, application: string) {
+    const { context, link, region } = handle;
     const { prefix, hasHashTag } = link;
-    const telemetry = this.#telemetry;
+    const shed = () => {
+      this.#shedAtMs = timers.now();
+    };
+    const telemetry = new ServiceTelemetry({}, { overload: { shed } });
     const redis = new WatchedRedis(link.connect() as RedisCommands);
     const logger = createWarningLogger(context.telemetry!.onWarning!);
     this.#limiter = limiter;
-    this.#parts = parts;
+    this.#handle = handle;
+    this.#telemetry = telemetry;
     this.#redis = redis;
     this.#logger = logger;
-    const control = this.#follow();
-    this.#control = control;
-    const code = new CodePolicies(context.entries, control.policies);
-    context.editor = code;
-    countTraffic(parts, telemetry);
 
-    const name = this.#claimName(application, Object.keys(code.published.policies).join());
+    // Take over the limiter's policies and events.
+    this.#control = this.#createFollower();
+    const { policies, problems, changes } = this.#control;
+    const code = new CodePolicies(context.entries, policies);
+    context.editor = code;
+    countTraffic(handle, telemetry);
+
+    // Create the three writers to Redis: of reports, of the policies, and of the history.
+    const { name, release } = reserveNodeName(
+      application,
+      Object.keys(code.published.policies),
+      logger,
+    );
     const identity = {
       name,
       application,
@@ -80,19 +92,14 @@ export class ApplicationNode {
       version: manifest.version,
       store: "Redis",
     };
-    const report = async () => {
-      const status = {
-        ...identity,
-        readiness: { ...this.#health(), ready: true, draining: false },
-      };
-      const isOverloaded = timers.now() - this.#shedAtMs < MINUTE_MS;
-      return JSON.stringify(
-        await writeReport({ control, telemetry, timers }, status, isOverloaded),
-      );
-    };
-    this.#cluster = new ThroughRedis(redis, prefix, { name, report }, timers);
+    this.#cluster = new ThroughRedis(
+      redis,
+      prefix,
+      { name, report: () => this.#report(identity) },
+      timers,
+    );
     const facts = { application, hasHashTag, region };
-    const publisher = new Publisher({ redis, prefix, code, problems: control.problems, facts });
+    const publisher = new Publisher({ redis, prefix, code, problems, facts });
     this.#recorder = new Recorder({
       node: name,
       settings: publisher.history,
@@ -102,29 +109,36 @@ export class ApplicationNode {
       timers,
       logger,
     });
-    this.#stops.push(
+
+    // Start the background work last, because it uses all of the above.
+    this.#cleanups = [
+      release,
       link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
       timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
-      timers.every(1_000, publisher.publishIfDue),
-      beforeExit(() => void this.close()),
-    );
-    control.changes.follow(this.#cluster);
-    this.ready = this.#catchUp(publisher).finally(keepProcessAlive());
+      timers.every(PUBLISHER_TICK_MS, publisher.publishIfDue),
+      beforeExit(() => this.close()),
+    ];
+    changes.follow(this.#cluster);
+    this.ready = keepProcessAliveDuring(this.#catchUp(publisher));
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#leave();
-    return this.#closed;
+    this.#closing ??= this.#leave();
+    return this.#closing;
   }
 
   async #leave(): Promise<void> {
-    const stopped = this.#stops.map((stop) => stop());
-    await Promise.all([...stopped, this.#recorder.close(LAST_WRITE_MS), this.#control.stop()]);
+    const cleanedUp = this.#cleanups.map((cleanUp) => cleanUp());
+    await Promise.all([
+      ...cleanedUp,
+      this.#recorder.close(LAST_WRITE_TIMEOUT_MS),
+      this.#control.stop(),
+    ]);
     await this.#cluster.close();
   }
 
-  #follow(): Follower {
-    const { context, region, gossip, compilePolicy } = this.#parts;
+  #createFollower(): Follower {
+    const { context, region, gossip, compilePolicy } = this.#handle;
     const options = {
       configuration: { policies: {}, region, peers: gossip },
       isShared: true,
@@ -137,7 +151,9 @@ export class ApplicationNode {
       sharedClock: this.clock,
       logger: this.#logger,
       applied: (changes: readonly Change[]) => {
-        for (const change of changes) if (isAction(change.kind)) void this.#runAction(change);
+        for (const change of changes) {
+          if (isAction(change.kind)) this.#runAction(change);
+        }
       },
     };
     return followChanges(options, NO_RULES);
@@ -145,38 +161,45 @@ export class ApplicationNode {
 
   async #catchUp(publisher: Publisher): Promise<void> {
     const { changes, problems } = this.#control;
-    const untilMs = timers.now() + START_MS;
-    while (!this.#closed) {
+    const deadlineMs = timers.now() + START_TIMEOUT_MS;
+    while (this.#closing === undefined) {
       await changes.catchUpFirst();
       if (changes.hasSynced) return publisher.publishIfDue();
-      if (timers.now() > untilMs)
-        return problems.set("sync", [
-          `blocks, plans and overrides do not apply until Redis is reachable: ${this.#redis.failure}`,
-        ]);
+
+      if (timers.now() > deadlineMs) {
+        const problem = `blocks, plans and overrides do not apply until Redis is reachable: ${this.#redis.failure}`;
+        problems.set("sync", [problem]);
+        return;
+      }
       await sleep(POLL_MS, timers);
     }
   }
 
-  /** Resets or unblocks the keys that the dashboard cannot reach: those in memory, and those under a hashTag. */
+  /** Never rejects. */
   async #runAction(change: Change): Promise<void> {
-    const { id, at, kind, policy, revision } = change;
-    const { prefix, hasHashTag } = this.#parts.link;
-    const coordination = this.#control.policies.byName.get(policy)?.coordination;
-    if (coordination === undefined) return;
+    const policy = this.#control.policies.byName.get(change.policy);
+    if (policy === undefined) return;
+
+    const target = {
+      limiter: this.#limiter,
+      link: this.#handle.link,
+      redis: this.#redis,
+      clock: this.clock,
+    };
     try {
-      if (coordination !== "local") {
-        // A new process reads old resets too. Of all processes, only the first carries out a new one.
-        if (!(hasHashTag || coordination === "gossip") || this.clock.nowMs() - toMs(at) > MINUTE_MS)
-          return;
-        const mark = `${prefix}:{admin}:reset:${id}`;
-        if (!(await this.#redis.send(mark, ["SET", mark, "1", "NX", "PX", `${60 * MINUTE_MS}`], 0)))
-          return;
-      }
-      await runAction(this.#limiter, change);
+      await runActionIfOurs(target, change, policy.coordination);
     } catch (reason) {
-      if (!this.#closed)
-        this.#logger.warn({ reason }, `the ${kind} #${revision} failed; run it again`);
+      if (this.#closing !== undefined) return;
+      this.#logger.warn({ reason }, `the ${change.kind} #${change.revision} failed; run it again`);
     }
+  }
+
+  /** Returns the report for the dashboard, as JSON. */
+  async #report(identity: object): Promise<string> {
+    const status = { ...identity, readiness: { ...this.#health(), ready: true, draining: false } };
+    const isOverloaded = timers.now() - this.#shedAtMs < MINUTE_MS;
+    const node = { control: this.#control, telemetry: this.#telemetry, timers };
+    return JSON.stringify(await writeReport(node, status, isOverloaded));
   }
 
   #health(): StoreHealth {
@@ -189,27 +212,15 @@ export class ApplicationNode {
       circuits: circuits.list(),
     };
   }
-
-  /** Returns a name that no other limiter of this process has. */
-  #claimName(application: string, policies: string): string {
-    const joined = sharedByCopies("joined", () => new Map<string, string>());
-    const first = `${application}@${hostname()}:${process.pid}${threadId ? `.${threadId}` : ""}`;
-    let name = first;
-    for (let number = 2; joined.has(name); number += 1) name = `${first}#${number}`;
-    if (joined.get(first) === policies) this.#logger.warn({}, JOINED_TWICE);
-    joined.set(name, policies);
-    this.#stops.push(() => joined.delete(name));
-    return name;
-  }
 }
 
-const JOINED_TWICE =
-  "another limiter with the same policies has joined in this process, as happens with bundles and hot reloads; " +
-  "pass a name as singleton to createLimiter(), so that there is only one";
-
 /** The connection and the timers of a node keep no process alive, but an application awaits its start. */
-const keepProcessAlive = () => timers.after(60 * MINUTE_MS, () => {});
+function keepProcessAliveDuring(work: Promise<void>): Promise<void> {
+  const cancelTimer = timers.after(60 * MINUTE_MS, () => {});
+  return work.finally(cancelTimer);
+}
 
+/** An application has no log of ours, so problems become warnings of its limiter, and so does the end of an outage. */
 function createWarningLogger(onWarning: (warning: Warning) => void): Logger {
   const warn = ({ reason }: { reason?: unknown }, message: string) =>
     onWarning({
@@ -223,7 +234,7 @@ function createWarningLogger(onWarning: (warning: Warning) => void): Logger {
 }
 
 /** Adds the node's counters to the hooks of the application. */
-function countTraffic({ context, events }: Parts, counts: ServiceTelemetry): void {
+function countTraffic({ context, events }: LinkedHandle, counts: ServiceTelemetry): void {
   const { decided, telemetry: hooks } = context;
   context.decided = (decision, cost, byUnit) => {
     decided?.(decision, cost, byUnit);

@@ -6,13 +6,17 @@ import type { PolicyEditor, PolicyEntries } from "tidegate/internal";
 import type { Grant, GrantName } from "tidegate/internal/service";
 import type { LivePolicies, Publication } from "tidegate-control";
 
+type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
+
 export class CodePolicies implements PolicyEditor {
-  /** They decide no request. They validate and keep each edit exactly as a limiter does that has not joined. */
+  /** The policies as the code alone would have them. They validate and keep each edit, but decide no request. */
   readonly #code: PolicyEntries;
   readonly #inForce: PolicyEntries;
   readonly #live: LivePolicies;
+  /** The policies in which the code has given keys limits that the dashboard cannot see. */
   readonly #setsOverrides = new Set<string>();
-  #published: Pick<Publication, "policies" | "setsOverrides"> | undefined;
+  /** A cache, which each edit that affects it clears. */
+  #published: PublishedCode | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#code = entries.copy();
@@ -23,7 +27,7 @@ export class CodePolicies implements PolicyEditor {
   }
 
   /** The same object until the code changes it. */
-  get published(): Pick<Publication, "policies" | "setsOverrides"> {
+  get published(): PublishedCode {
     this.#published ??= {
       policies: Object.fromEntries(
         this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),
@@ -42,19 +46,13 @@ export class CodePolicies implements PolicyEditor {
     this.#code.setOverride(name, key, overrides, dryRun);
     if (dryRun) return;
     this.#live.updateCode(name, key);
-    this.#publishOwnLimits(name);
+    this.#markSetsOverrides(name);
   }
 
   /** Grants add up, so those of the code and those of the operator share one table. */
   setGrant(name: GrantName, grant: Grant | undefined): void {
     this.#inForce.setGrant(name, grant);
-    this.#publishOwnLimits(name.policy);
-  }
-
-  /** Tells the dashboard that keys may have limits which it cannot see. */
-  #publishOwnLimits(name: string): void {
-    if (!this.#setsOverrides.has(name)) this.#published = undefined;
-    this.#setsOverrides.add(name);
+    this.#markSetsOverrides(name.policy);
   }
 
   delete(name: string): void {
@@ -64,10 +62,19 @@ export class CodePolicies implements PolicyEditor {
     this.#published = undefined;
   }
 
+  #markSetsOverrides(name: string): void {
+    if (this.#setsOverrides.has(name)) return;
+    this.#setsOverrides.add(name);
+    this.#published = undefined;
+  }
+
+  /** Puts a policy of the code in force, under the operator's changes. */
   #apply(name: string): void {
     const table = this.#code.named(name)!.overrides!;
     this.#live.setCode(name, this.#optionsOf(name), table);
-    for (const { isOption } of table.entries()) if (!isOption) this.#setsOverrides.add(name);
+    for (const { isOption } of table.entries()) {
+      if (!isOption) this.#markSetsOverrides(name);
+    }
     this.#published = undefined;
   }
 

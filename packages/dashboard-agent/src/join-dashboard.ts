@@ -1,5 +1,12 @@
+// joinDashboard(): validates its arguments and the runtime, and then starts a node for the limiter.
+
 import type { Limiter } from "tidegate";
-import { dashboardHandleOf, validateOptions } from "tidegate/internal";
+import {
+  type DashboardHandle,
+  dashboardHandleOf,
+  type StoreLink,
+  validateOptions,
+} from "tidegate/internal";
 import { invalid, optionError, rejectPlaceholder } from "tidegate/internal/options";
 import { ApplicationNode } from "./application-node.ts";
 import { defaultName, historySecret, isBuilding, serverlessVariable } from "./runtime/host.ts";
@@ -25,36 +32,50 @@ const USE_THE_SERVICE =
  */
 export async function joinDashboard(limiter: Limiter, options: JoinOptions = {}): Promise<void> {
   validateOptions("joinDashboard", options, ["name"]);
-  const handle = dashboardHandleOf(limiter);
-  if (handle === undefined)
-    throw invalid({
-      path: ["limiter"],
-      expected:
-        "created by createLimiter() from the same Tidegate version as tidegate-dashboard-agent",
-      remedy:
-        "`npm ls tidegate` lists the versions; with tidegate-client, use the service's own dashboard",
-    });
-  const { link, context } = handle;
-  context.requireOpen();
-  if (link === undefined)
-    throw invalid({
-      path: ["store"],
-      expected: "a redisStore() that keeps a connection, for joinDashboard()",
-      got: "another store, or a serverless one",
-      remedy: USE_THE_SERVICE,
-    });
-  const variable = serverlessVariable();
-  if (variable !== undefined)
-    throw invalid({
-      path: ["limiter"],
-      sentence: `joinDashboard() needs timers between requests, but ${variable} indicates a serverless runtime`,
-      remedy: USE_THE_SERVICE,
-    });
+  const handle = requireHandle(limiter);
+  handle.context.requireOpen();
+  const link = requireRedis(handle);
+  rejectServerless();
   const { name = defaultName() } = options;
-  if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name))
+  if (typeof name !== "string" || !/^[\w.-]{1,64}$/.test(name)) {
     throw optionError("name", 'up to 64 letters, digits, ".", "_" and "-"', name);
+  }
+
   if (isBuilding()) return;
   rejectPlaceholder("TIDEGATE_HISTORY_SECRET", historySecret(), "set it to the secret itself");
   handle.node ??= new ApplicationNode(limiter, { ...handle, link }, name);
   return handle.node.ready;
+}
+
+/** Returns the internals of a limiter. */
+function requireHandle(limiter: Limiter): DashboardHandle {
+  const handle = dashboardHandleOf(limiter);
+  if (handle !== undefined) return handle;
+  throw invalid({
+    path: ["limiter"],
+    expected:
+      "created by createLimiter() from the same Tidegate version as tidegate-dashboard-agent",
+    remedy:
+      "`npm ls tidegate` lists the versions; with tidegate-client, use the service's own dashboard",
+  });
+}
+
+function requireRedis({ link }: DashboardHandle): StoreLink {
+  if (link !== undefined) return link;
+  throw invalid({
+    path: ["store"],
+    expected: "a redisStore() that keeps a connection, for joinDashboard()",
+    got: "another store, or a serverless one",
+    remedy: USE_THE_SERVICE,
+  });
+}
+
+function rejectServerless(): void {
+  const variable = serverlessVariable();
+  if (variable === undefined) return;
+  throw invalid({
+    path: ["limiter"],
+    sentence: `joinDashboard() needs timers between requests, but ${variable} indicates a serverless runtime`,
+    remedy: USE_THE_SERVICE,
+  });
 }

@@ -4,7 +4,7 @@ import { describeRedisFault } from "tidegate/internal";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { backgroundTimers, within } from "tidegate-control/base";
 
-/** The application's own client may queue commands for as long as Redis is down, so both need a bound. */
+/** The application's client may queue commands for as long as Redis is down, so their time and number are bounded. */
 const TIMEOUT_MS = 2_000;
 const MAX_UNANSWERED = 64;
 
@@ -24,11 +24,16 @@ export class WatchedRedis implements RedisCommands {
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
     try {
       if (this.#unanswered >= MAX_UNANSWERED) throw new Error("no answer");
-      const reply = this.#commands.send(key, args, waitMs).finally(() => this.#unanswered--);
-      this.#unanswered++;
+      const reply = this.#commands.send(key, args, waitMs).finally(() => {
+        this.#unanswered -= 1;
+      });
+      this.#unanswered += 1;
+
       // Two halves, so that one long stall of this process is not taken for an outage.
       const waitHalf = () => within(TIMEOUT_MS / 2, backgroundTimers, reply);
-      if (!(await waitHalf()) && !(await waitHalf())) throw new Error("no answer");
+      const isAnswered = (await waitHalf()) || (await waitHalf());
+      if (!isAnswered) throw new Error("no answer");
+
       this.failure = undefined;
       return await reply;
     } catch (cause) {
