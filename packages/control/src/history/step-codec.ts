@@ -11,7 +11,7 @@ import { addSteps, contains, EMPTY, type Span, type Step } from "./step.ts";
 
 /** Just under a size class of Redis's allocator, 20 KiB. */
 export const MAX_STEP_BYTES = 20_000;
-export const MAX_SPANS = 200;
+const MAX_SPANS = 200;
 const MAX_POLICIES = 1_000;
 const MAX_JSON_BYTES = 2 ** 24;
 /** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
