@@ -54,7 +54,7 @@ import {
   readOverride,
   removalRequest,
   resetRequest,
-} from "./read-edits.ts";
+} from "./request-bodies.ts";
 import {
   type EditCall,
   record,

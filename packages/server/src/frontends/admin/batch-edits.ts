@@ -18,7 +18,7 @@ import { override } from "tidegate-schema";
 import { type Authorship, type Edit, subjectOf } from "../../node/changes/edits.ts";
 import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import type { BatchResult } from "../../node/resources.ts";
-import { readBody } from "./read-edits.ts";
+import { readBody } from "./request-bodies.ts";
 
 /** The size of a remembered request, besides its text. */
 const OBJECT_BYTES = 1_000;

@@ -9,7 +9,7 @@ import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
 import { type AdminCall, findPolicy } from "./admin-call.ts";
 import { loadHistory, readRange } from "./history-route.ts";
-import { keyQuery } from "./read-edits.ts";
+import { keyQuery } from "./request-bodies.ts";
 
 const RECENT_MS = 900_000;
 
