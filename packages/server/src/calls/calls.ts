@@ -1,4 +1,5 @@
-// The calls that the service offers, each with the permission that it needs. A frontend adds only its codec.
+// The calls that the service offers. Each has the permission that it needs, the schema of its input, and the method of
+// the limiter that it runs. A frontend only decodes the input, passes it to runCall(), and encodes the result.
 
 import type {
   CheckRequest,
@@ -38,82 +39,108 @@ export interface ServiceCall<Input extends CallInput, Result> {
   run(limiter: Limiter, input: Input, caller: Caller): Result;
 }
 
-function call<Input extends CallInput, Result>(
-  permission: Permission,
-  input: GenericSchema<unknown, Input>,
-  run: (limiter: Limiter, input: Input, caller: Caller) => Result,
+/** Infers the types of a call from its schema and its function. */
+function defineCall<Input extends CallInput, Result>(
+  call: ServiceCall<Input, Result>,
 ): ServiceCall<Input, Result> {
-  return { permission, input, run };
+  return call;
 }
 
-type HintedReserve = (
+/** `reserve` has a third parameter that the library's public type hides. */
+type ReserveWithHints = (
   ...all: [...Parameters<Limiter["reserve"]>, ReserveHints]
 ) => Promise<Reservation>;
 
 export const CALLS = {
-  check: call("check", checkRequest, (limiter, input) =>
-    limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
-  ),
-  checkEach: call("check", checkEachRequest, (limiter, { requests }) =>
-    limiter.checkEach(requests),
-  ),
-  peek: call("check", plainRequest, async (limiter, request, caller) =>
-    visibleTo(caller, await limiter.peek(request)),
-  ),
-  usage: call(
-    "check",
-    usageRequest,
-    (limiter, input): Promise<KeyUsage | KeyUsage[]> =>
-      withinOpenReads(limiter, requestsOf(input).length, () =>
-        limiter.usage(oneOrList(input) as CheckRequest),
-      ),
-  ),
-  reserve: call("hold", reserveRequest, (limiter, { ttl, waiter, awaitsPermit, newId, ...input }) =>
-    (limiter.reserve as HintedReserve)(
-      oneOrList(input),
-      { id: input.id, ttl: ttl === undefined ? undefined : withUnit(ttl) },
-      { waiter, awaitsPermit, newId },
-    ),
-  ),
-  settle: call("hold", settleRequest, (limiter, input) =>
-    limiter.settle(
-      heldOf(input),
+  check: defineCall({
+    permission: "check",
+    input: checkRequest,
+    run: (limiter, input) =>
+      limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
+  }),
+  checkEach: defineCall({
+    permission: "check",
+    input: checkEachRequest,
+    run: (limiter, { requests }) => limiter.checkEach(requests),
+  }),
+  peek: defineCall({
+    permission: "check",
+    input: plainRequest,
+    run: async (limiter, request, caller) => hideOverride(await limiter.peek(request), caller),
+  }),
+  usage: defineCall({
+    permission: "check",
+    input: usageRequest,
+    run(limiter, input): Promise<KeyUsage | KeyUsage[]> {
+      // `usage` has one overload for a request and one for a list, but none for their union.
+      const read = () => limiter.usage(oneOrList(input) as CheckRequest);
+      return withinOpenReads(limiter, requestsOf(input).length, read);
+    },
+  }),
+  reserve: defineCall({
+    permission: "hold",
+    input: reserveRequest,
+    run(limiter, { ttl, waiter, awaitsPermit, newId, ...input }) {
+      const options = { id: input.id, ttl: ttl === undefined ? undefined : toDuration(ttl) };
+      const hints = { waiter, awaitsPermit, newId };
+      return (limiter.reserve as ReserveWithHints)(oneOrList(input), options, hints);
+    },
+  }),
+  settle: defineCall({
+    permission: "hold",
+    input: settleRequest,
+    run(limiter, input) {
       // A list in JSON has null for undefined.
-      Array.isArray(input.used) ? input.used.map((cost) => cost ?? undefined) : input.used,
-    ),
-  ),
-  extend: call("hold", heldRequest, (limiter, input) => limiter.extend(heldOf(input))),
-  refund: call("hold", requestWithId, (limiter, { id, ...request }) =>
-    limiter.refund(request, { id }),
-  ),
-  reset: call("reset", resetRequest, (limiter, { limit, previous, ...request }) =>
-    limiter.reset(request, { limit, previous }),
-  ),
-  unblock: call("reset", keyRequest, (limiter, request) => limiter.unblock(request)),
-  block: call("block", blockRequest, (limiter, { duration, ...request }) =>
-    limiter.block(request, withUnit(duration)),
-  ),
+      const used = Array.isArray(input.used)
+        ? input.used.map((cost) => cost ?? undefined)
+        : input.used;
+      return limiter.settle(toReservation(input), used);
+    },
+  }),
+  extend: defineCall({
+    permission: "hold",
+    input: heldRequest,
+    run: (limiter, input) => limiter.extend(toReservation(input)),
+  }),
+  refund: defineCall({
+    permission: "hold",
+    input: requestWithId,
+    run: (limiter, { id, ...request }) => limiter.refund(request, { id }),
+  }),
+  reset: defineCall({
+    permission: "reset",
+    input: resetRequest,
+    run: (limiter, { limit, previous, ...request }) => limiter.reset(request, { limit, previous }),
+  }),
+  unblock: defineCall({
+    permission: "reset",
+    input: keyRequest,
+    run: (limiter, request) => limiter.unblock(request),
+  }),
+  block: defineCall({
+    permission: "block",
+    input: blockRequest,
+    run: (limiter, { duration, ...request }) => limiter.block(request, toDuration(duration)),
+  }),
 };
 
-/** Only gRPC passes a number, from a field whose name ends in `_ms`. The schemas of JSON reject one. */
-function withUnit(duration: string | number): string {
-  return typeof duration === "number" ? `${duration}ms` : duration;
-}
-
-/** A check without a promise. It returns undefined if memory cannot decide. */
-export const CHECK_NOW = call(CALLS.check.permission, checkRequest, (limiter, input) =>
-  input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
-);
+/** The fast path of a check, without a promise. It returns undefined if memory cannot decide; then use CALLS.check. */
+export const CHECK_NOW = defineCall({
+  permission: CALLS.check.permission,
+  input: checkRequest,
+  run: (limiter, input) =>
+    input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
+});
 
 /** The reservation of a middleware: it waits up to 50 ms for a permit. */
-export const RESERVE_SOON = call(
-  CALLS.reserve.permission,
-  reserveRequest,
-  (limiter, input, caller) =>
+export const RESERVE_SOON = defineCall({
+  permission: CALLS.reserve.permission,
+  input: reserveRequest,
+  run: (limiter, input, caller) =>
     awaitPermit(limiter, oneOrList(input), (hints) =>
       CALLS.reserve.run(limiter, { ...input, awaitsPermit: hints?.awaitsPermit }, caller),
     ),
-);
+});
 
 /** The parts of the service that a call needs. */
 export interface CallParts {
@@ -121,16 +148,21 @@ export interface CallParts {
   readonly access: Access;
 }
 
-/** @throws ProblemError, at once, if the caller lacks a permission for one of the requests. */
+/**
+ * Authorizes a call, and runs it.
+ * @throws ProblemError, synchronously, if the caller lacks a permission for one of the requests.
+ */
 export function runCall<Input extends CallInput, Result>(
   { limiter, access }: CallParts,
   caller: Caller,
   { permission, run }: ServiceCall<Input, Result>,
   input: Input,
 ): Result {
-  if (input.requests === undefined) requirePermissions(access, caller, permission, input);
-  else
+  if (input.requests === undefined) {
+    requirePermissions(access, caller, permission, input);
+  } else {
     for (const request of input.requests) requirePermissions(access, caller, permission, request);
+  }
   return run(limiter, input, caller);
 }
 
@@ -141,8 +173,9 @@ function requirePermissions(
   request: CallInput,
 ): void {
   access.require(caller, permission, request.policy);
-  if (request.plan !== undefined || request.limits !== undefined)
+  if (request.plan !== undefined || request.limits !== undefined) {
     access.require(caller, "choose", request.policy);
+  }
 }
 
 /** Returns the requests of an input that the limiter has accepted. */
@@ -169,8 +202,11 @@ const REQUEST_FIELDS = Object.keys(plainRequest.entries) as (keyof CheckRequest)
 
 /** Returns the list of an input, or else its single request. The limiter rejects a request without a key. */
 function oneOrList(input: CallInput): Requests {
-  if (input.requests === undefined)
+  if (input.requests === undefined) {
+    // An input without an id is a request already, and needs no copy.
     return input.id === undefined ? (input as CheckRequest) : singleOf(input);
+  }
+
   const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
   if (stray === undefined) return input.requests;
   throw requestError(
@@ -180,15 +216,20 @@ function oneOrList(input: CallInput): Requests {
   );
 }
 
-/** Beside `requests`, the policy and key are those of the reservation's decision. They are ignored. */
-function heldOf(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
+/** A caller may send a whole reservation back. It then has a policy and a key beside `requests`, which are ignored. */
+function toReservation(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
   const { id, ttlMs, requests } = input;
   return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
 }
 
 /** The pattern of an override may name other customers, so it needs the permission `read`. */
-function visibleTo(caller: Caller, status: KeyStatus): KeyStatus {
+function hideOverride(status: KeyStatus, caller: Caller): KeyStatus {
   if (caller.may("read", status.policy)) return status;
   const { override, ...visible } = status;
   return visible;
+}
+
+/** Only gRPC passes a number, from a field whose name ends in `_ms`. The schemas of JSON reject one. */
+function toDuration(duration: string | number): string {
+  return typeof duration === "number" ? `${duration}ms` : duration;
 }

@@ -12,7 +12,7 @@ const TOO_MANY = new ProblemError(
   `The usage of ${MAX_OPEN_READS} keys is already being read; try again with fewer calls at once.`,
 );
 
-const openOf = new WeakMap<Limiter, number>();
+const openReadsByLimiter = new WeakMap<Limiter, number>();
 
 /** Runs a read of `keys` keys. Rejects at once if the limiter has too many open. */
 export async function withinOpenReads<Result>(
@@ -20,12 +20,12 @@ export async function withinOpenReads<Result>(
   keys: number,
   read: () => Promise<Result>,
 ): Promise<Result> {
-  const open = (openOf.get(limiter) ?? 0) + keys;
+  const open = (openReadsByLimiter.get(limiter) ?? 0) + keys;
   if (open > MAX_OPEN_READS) throw TOO_MANY;
-  openOf.set(limiter, open);
+  openReadsByLimiter.set(limiter, open);
   try {
     return await read();
   } finally {
-    openOf.set(limiter, openOf.get(limiter)! - keys);
+    openReadsByLimiter.set(limiter, openReadsByLimiter.get(limiter)! - keys);
   }
 }

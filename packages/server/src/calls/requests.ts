@@ -1,4 +1,5 @@
-// The inputs of the calls. `readJson` checks the names and types of their fields, and the limiter their ranges.
+// The schemas of the inputs of the calls. They validate only the names and types of fields; the limiter validates the
+// ranges. `about` and `resource` add keywords for the OpenAPI document, which are not enforced here.
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
 import {
@@ -14,7 +15,9 @@ import { about, flag, optionalOf, resource } from "../base/json-schemas.ts";
 
 /** The most requests in one call of `checkEach`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
-/** Size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes. */
+/**
+ * The maximum size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes.
+ */
 export const MAX_CALL_BYTES = 524_288;
 /** The most units of one cost, and options of one limit. */
 export const MAX_MEMBERS = 64;
@@ -27,7 +30,7 @@ export type CallInput = {
   readonly id?: string | undefined;
 };
 
-/** Returns only the fields of an input's single request. */
+/** Returns only the fields of an input's single request. If the key is missing, the limiter rejects it. */
 export function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
   return { policy, key: key!, cost, plan, limits };
 }
@@ -42,6 +45,7 @@ export function boundedList<Item extends v.GenericSchema>(
   return list as v.GenericSchema<unknown, readonly v.InferOutput<Item>[]>;
 }
 
+/** Whether a value is an object with at most MAX_MEMBERS values, which all pass the test. */
 function isMapOf(value: unknown, isMember: (member: unknown) => boolean): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
   const members = Object.values(value);
@@ -75,11 +79,14 @@ const key = about(v.string("a string"), {
   maxLength: MAX_KEY_LENGTH,
   description: "Key to count for, such as user:42",
 });
+
 export const id = about(v.string("a string"), {
   minLength: 1,
   maxLength: MAX_ID_LENGTH,
   description: "Id of the call or reservation. A retry with the same id is charged once",
 });
+
+/** JSON must have a string. The type also allows the milliseconds that gRPC passes to the same calls. */
 const duration = (description: string) =>
   about(v.string('a duration such as "30s"'), description) as v.GenericSchema<
     unknown,
@@ -135,6 +142,7 @@ export const usageRequest = resource(
   ONE_OR_LIST,
 );
 
+/** Sent by a client that queues its requests, so that the waiters of all processes are served in order. */
 const waiter = resource(
   "Waiter",
   {
@@ -203,6 +211,7 @@ export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_REC
   description: "Milliseconds for which the reservation can be settled; 0 if it holds nothing",
 });
 
+/** A cost, or a list with a cost or null for each request. */
 const isUsed = (value: unknown) =>
   Array.isArray(value)
     ? value.length <= MAX_LIST_REQUESTS && value.every((cost) => cost === null || isCost(cost))

@@ -1,4 +1,5 @@
-// The results of the calls, as JSON.
+// The schemas of the results of the calls, as JSON. The OpenAPI document is generated from them, so their descriptions
+// are written for the users of the API.
 
 import type { Crossing, Decision, KeyUsage, LimitStatus, LimitUsage } from "tidegate";
 import { SOURCES } from "tidegate/internal/options";
@@ -7,6 +8,7 @@ import { about, count, flag, listOf, resource, text } from "../base/json-schemas
 import { problemDetails } from "../base/problem.ts";
 import { requests, ttlMs } from "./requests.ts";
 
+/** With `satisfies`, the compiler notices if a field is added to the library's type but not to its schema. */
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
 
 export const decisionEntries = {
