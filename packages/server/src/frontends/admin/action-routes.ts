@@ -1,4 +1,5 @@
-// Resets and unblocks a key. Each is recorded first, so that none happens without a record.
+// The routes that reset and unblock a key. These actions change the store, not the configuration. Each is written to
+// the log of changes first, so that none happens without a record.
 
 import type { ResetOptions } from "tidegate";
 import { countedKey, show } from "tidegate/internal/options";
@@ -7,65 +8,86 @@ import { runAction } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/reports/explain.ts";
-import type { Explanation } from "../../node/resources.ts";
+import type { ChangeEntry, Explanation } from "../../node/resources.ts";
 import { findPolicy, requirePermission } from "./admin-call.ts";
-import { type EditCall, record, remove } from "./record-change.ts";
+import { type EditCall, recordEdit, recordRemoval } from "./record-change.ts";
 
 export async function reset(
   call: EditCall,
   { key, limit, previous }: { key: string } & ResetOptions,
-) {
-  const { policy, limits: before, blocked } = await explainKey(call, key);
-  const { coordination } = call.node.control.policies.byName.get(policy)!;
-  await validateReset(call.node.limiter, { policy, key }, { limit, previous }, coordination);
-  const kind = limit === undefined ? "reset" : "reset-limit";
-  const counts = limit === undefined ? "counts" : `count of ${show(limit)}`;
-  const note = blocked && limit !== undefined ? "; the key stays blocked until you unblock it" : "";
-  const summary = `${counts} cleared${previous ? ", with the previous total" : ""}${note}`;
+): Promise<ChangeEntry> {
+  const { control, limiter } = call.node;
+  const { policy, limits: before, blocked } = await authorizeAndExplain(call, key);
+  const { coordination } = control.policies.byName.get(policy)!;
+  await validateReset(limiter, { policy, key }, { limit, previous }, coordination);
+
+  const isOneLimit = limit !== undefined;
+  let summary = isOneLimit ? `count of ${show(limit)} cleared` : "counts cleared";
+  if (previous) summary += ", with the previous total";
+  if (blocked && isOneLimit) summary += "; the key stays blocked until you unblock it";
+
+  const kind = isOneLimit ? "reset-limit" : "reset";
   return recordAndRun(call, key, { kind, limit, previous, before, summary });
 }
 
-export async function unblock(call: EditCall, { key }: { key: string }) {
-  let state = await explainKey(call, key);
-  const { policy, override, revision } = state;
-  if (override?.blocked) {
-    requirePermission(call, policy);
-    if (override.key !== key)
-      throw new ProblemError(
-        "conflict",
-        `This key is blocked as ${show(override.key)}; pass that to end the block.`,
-      );
-    // Nothing but a block is removed, so the caller needs no revision.
-    const by = { ...call.by, revision: call.by.revision ?? revision };
-    const removal = await remove({ ...call, by }, { kind: "override", policy, key });
-    // The override may have hidden another block.
-    state = await explainKey(call, key);
-    if (!mayBeBlocked(state) || state.override?.blocked || looksLikePattern(key)) return removal;
+/** A key can be blocked by an override, by a block in the store, or by both. This ends both. */
+export async function unblock(call: EditCall, { key }: { key: string }): Promise<ChangeEntry> {
+  const before = await authorizeAndExplain(call, key);
+  if (!before.override?.blocked) return endStoredBlock(call, key, before);
+
+  // Removing an override needs the permission `admin`; `reset` is not enough.
+  requirePermission(call, before.policy);
+  if (before.override.key !== key) {
+    const detail = `This key is blocked as ${show(before.override.key)}; pass that to end the block.`;
+    throw new ProblemError("conflict", detail);
   }
-  const ended = mayBeBlocked(state) ? "block ended" : "any block ended; this node found none";
-  const empty = state.limits.find(({ remaining }) => remaining === 0);
-  const note = empty ? `; the limit ${show(empty.name)} is still used up` : "";
-  return recordAndRun(call, key, { kind: "unblock", summary: ended + note });
+
+  // Nothing but a block is removed, so the caller need not pass a revision.
+  const by = { ...call.by, revision: call.by.revision ?? before.revision };
+  const removal = await recordRemoval(
+    { ...call, by },
+    { kind: "override", policy: before.policy, key },
+  );
+
+  // The override may have hidden a block in the store.
+  const after = await authorizeAndExplain(call, key);
+  const mayHaveStoredBlock =
+    mayBeBlocked(after) && !after.override?.blocked && !looksLikePattern(key);
+  return mayHaveStoredBlock ? endStoredBlock(call, key, after) : removal;
 }
 
-/** The decision is unknown if only an application can read the key. */
+function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {
+  let summary = mayBeBlocked(state) ? "block ended" : "any block ended; this node found none";
+  const usedUp = state.limits.find(({ remaining }) => remaining === 0);
+  if (usedUp) summary += `; the limit ${show(usedUp.name)} is still used up`;
+  return recordAndRun(call, key, { kind: "unblock", summary });
+}
+
+/** `allowed` is unknown if the key's counters are in the memory of an application. */
 function mayBeBlocked({ blocked, allowed }: Explanation): boolean {
   return blocked || allowed === undefined;
 }
 
-function explainKey(call: EditCall, key: string) {
-  const { name: policy, node } = call;
+/** Returns the state of a key. The caller needs `read`, and either `admin` or `reset`. */
+function authorizeAndExplain(call: EditCall, key: string): Promise<Explanation> {
+  const policy = call.pathParameter;
   if (!call.caller.may("admin", policy))
     requirePermission({ ...call, permission: "reset" }, policy);
   findPolicy({ ...call, permission: "read" }, policy);
-  return explain(node, { policy, key, cost: 0 });
+  return explain(call.node, { policy, key, cost: 0 });
 }
 
-async function recordAndRun(call: EditCall, key: string, fields: Omit<Edit, "policy" | "value">) {
-  const edit = { ...fields, policy: call.name, key, value: null };
-  const recorded = await record(call, () => ({ ...edit, key: countedKey(key) }));
-  await runAction(call.node.limiter, edit).catch(() => {
-    const detail = `The ${edit.kind} is recorded, but the store did not confirm it; try again.`;
+async function recordAndRun(
+  call: EditCall,
+  key: string,
+  fields: Omit<Edit, "policy" | "value">,
+): Promise<ChangeEntry> {
+  const action = { ...fields, policy: call.pathParameter, key, value: null };
+  // The log gets the hash of a long key, and the limiter the key itself.
+  const recorded = await recordEdit(call, () => ({ ...action, key: countedKey(key) }));
+
+  await runAction(call.node.limiter, action).catch(() => {
+    const detail = `The ${action.kind} is recorded, but the store did not confirm it; try again.`;
     throw new ProblemError("store-unavailable", detail);
   });
   return recorded;

@@ -15,45 +15,68 @@ import { ADMIN_ROUTES } from "./admin-routes.ts";
 const OPENAPI = new URL("../../../admin-openapi.json", import.meta.url);
 const HEADERS = { ...NO_STORE, "X-Content-Type-Options": "nosniff" };
 
-const PATTERNS = Object.entries(ADMIN_ROUTES).map(([path, methods]) => {
-  return { pattern: new RegExp(`^/admin/v1${path.replace(/\{\w+\}/, "([^/]+)")}$`), methods };
+/** A path has at most one parameter, such as {policy}. */
+const ROUTE_PATTERNS = Object.entries(ADMIN_ROUTES).map(([path, methods]) => {
+  const pattern = new RegExp(`^/admin/v1${path.replace(/\{\w+\}/, "(?<parameter>[^/]+)")}$`);
+  return { pattern, methods };
 });
+
+interface Content {
+  readonly body: string | Buffer;
+  /** Set if the body is not JSON. */
+  readonly headers?: { readonly "Content-Type": string };
+}
 
 /** Returns the handler of all requests under /admin/. */
 export function createAdminApi({ node, access }: FrontendContext): HttpHandler {
   const status = withoutOverlap(() => collectStatus(node));
-  async function answer(request: IncomingMessage, response: ServerResponse) {
+
+  async function produceContent(
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<Content> {
     const caller = access.admin(request);
     const path = pathOf(request);
     const query = queryOf(request);
-    if (path === "/admin/v1/openapi.json") return [await readFile(OPENAPI, "utf8")] as const;
-    const route = PATTERNS.find(({ pattern }) => pattern.test(path));
-    if (route === undefined) {
-      throw new ProblemError("not-found", "Unknown path; /admin/v1/openapi.json lists all paths.");
-    }
-    const handler = route.methods[request.method!];
-    if (handler === undefined) throw wrongMethod(Object.keys(route.methods), response);
-    const body =
-      request.method === "GET" ? undefined : await receiveJson(request, handler.maxBytes);
-    const result = await handler.answer({
+    if (path === "/admin/v1/openapi.json") return { body: await readFile(OPENAPI, "utf8") };
+
+    const { methods, pathParameter } = matchPath(path);
+    const route = methods[request.method ?? ""];
+    if (route === undefined) throw wrongMethod(Object.keys(methods), response);
+
+    const isRead = request.method === "GET";
+    const body = isRead ? undefined : await receiveJson(request, route.maxBytes);
+    const permission = isRead ? "read" : "admin";
+    const result = await route.answer({
       node,
       caller,
-      permission: request.method === "GET" ? "read" : "admin",
+      permission,
+      pathParameter,
       query,
       body,
       status,
-      name: route.pattern.exec(path)![1] ?? "",
     });
-    return Buffer.isBuffer(result)
-      ? ([result, { "Content-Type": `${handler.fileType}; charset=utf-8` }] as const)
-      : ([JSON.stringify(result)] as const);
+
+    if (!Buffer.isBuffer(result)) return { body: JSON.stringify(result) };
+    return { body: result, headers: { "Content-Type": `${route.fileType}; charset=utf-8` } };
   }
+
   return async (request, response) => {
-    const [body, headers] = await answer(request, response).catch((error: unknown) => {
-      // Here, options come from the caller.
-      if (!(error instanceof TidegateError) || error.code !== "INVALID_OPTION") throw error;
-      throw new ProblemError("invalid-request", error.message, error.field);
-    });
+    const { body, headers } = await produceContent(request, response).catch(blameCallerForOptions);
     sendBody(response, node.readiness, 200, body, { ...HEADERS, ...headers });
   };
+}
+
+function matchPath(path: string) {
+  for (const { pattern, methods } of ROUTE_PATTERNS) {
+    const match = pattern.exec(path);
+    if (match) return { methods, pathParameter: match.groups?.parameter ?? "" };
+  }
+  throw new ProblemError("not-found", "Unknown path; /admin/v1/openapi.json lists all paths.");
+}
+
+/** Elsewhere, an invalid option is a fault of the service. In this API, options come from the caller. */
+function blameCallerForOptions(error: unknown): never {
+  if (!(error instanceof TidegateError) || error.code !== "INVALID_OPTION") throw error;
+  throw new ProblemError("invalid-request", error.message, error.field);
 }

@@ -12,23 +12,26 @@ export interface AdminCall {
   /** The permission that the call needs for its policy. */
   readonly permission: "read" | "reset" | "admin";
   /** The variable part of the path: a policy, or the number or id of a change. */
-  readonly name: string;
+  readonly pathParameter: string;
   readonly query: string;
   readonly body: unknown;
   /** Collects the status of all nodes. */
   readonly status: () => Promise<StatusView>;
 }
 
-export function requirePermission({ caller, permission }: AdminCall, policy: string): string {
-  if (caller.may(permission, policy)) return policy;
+/** @throws ProblemError if the caller lacks the permission of the call for this policy. */
+export function requirePermission({ caller, permission }: AdminCall, policy: string): void {
+  if (caller.may(permission, policy)) return;
   throw new ProblemError(
     "forbidden",
     `${caller.name} lacks the permission "${permission}" for this policy.`,
   );
 }
 
+/** @throws ProblemError if the caller lacks the permission, or the policy does not exist. */
 export function findPolicy(call: AdminCall, name: string) {
-  const policy = call.node.control.policies.byName.get(requirePermission(call, name));
+  requirePermission(call, name);
+  const policy = call.node.control.policies.byName.get(name);
   if (policy !== undefined) return policy;
   throw new ProblemError("unknown-policy", describeUnknown(call, name), "policy");
 }
@@ -42,12 +45,12 @@ function describeUnknown(call: AdminCall, name: string): string {
     return "This policy is defined in an application's code. Set applications: true, or run `tidegate dashboard`.";
   if (applications && policies.byName.size === 0)
     return "No application has joined on this Redis and prefix. Call joinDashboard(limiter) in one.";
-  return unknownName("policy", name, "this service", policyNames(call));
+  return unknownName("policy", name, "this service", listReadablePolicies(call));
 }
 
-export function policyNames({ node, caller }: AdminCall): string[] {
+export function listReadablePolicies({ node, caller }: AdminCall): string[] {
   return [...node.control.policies.byName.keys()].filter((name) => caller.may("read", name));
 }
 
 /** Returns the time on the shared clock, by which changes expire. */
-export const nowOf = ({ node }: AdminCall) => node.sharedClock.nowMs();
+export const sharedNowMs = ({ node }: AdminCall) => node.sharedClock.nowMs();

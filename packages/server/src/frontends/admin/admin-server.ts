@@ -29,41 +29,39 @@ interface Content {
 
 const compress = promisify(gzip);
 /** Each content is compressed once, however many requests share it: a gzip stream takes 250 KiB. */
-const COMPRESSED = new WeakMap<Content, Promise<Buffer>>();
+const compressedBodies = new WeakMap<Content, Promise<Buffer>>();
 /** Smaller bodies fit into one packet anyway. */
-const MIN_COMPRESSED = 1_024;
-const LOAD_API_MS = 1_000;
+const MIN_COMPRESSED_LENGTH = 1_024;
+/** Matches gzip in an Accept-Encoding header, unless it is refused by "q=0". */
+const ACCEPTS_GZIP = /\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i;
+const PRELOAD_API_MS = 1_000;
 
 /** @throws ListenError if the port is not available. */
 export async function startAdminServer(
   context: FrontendContext,
   port: PortSettings,
 ): Promise<OpenFrontend> {
-  // The API and the dashboard are loaded later, so that the service starts sooner. The API does not wait for its first
-  // request, because the two together would delay checks.
-  let api: Promise<HttpHandler> | undefined;
-  const loadApi = () => {
-    stopLoading();
-    api ??= import("./admin-api.ts").then(({ createAdminApi }) => createAdminApi(context));
-    return api;
-  };
-  const stopLoading = context.timers.every(LOAD_API_MS, () => loadApi().catch(context.unexpected));
-  const dashboard = page(context, async (request) => {
-    return (await import("./dashboard-files.ts")).readDashboardFile(pathOf(request));
+  const api = createLazyApi(context);
+  const dashboard = serveContent(context, async (request) => {
+    // Loaded on demand, so that the service starts sooner.
+    const { readDashboardFile } = await import("./dashboard-files.ts");
+    return readDashboardFile(pathOf(request));
   });
+
   const routes: HttpRoutes = {
     ...createProbes(context),
-    "/metrics": page(context, createMetricsPage(context)),
+    "/metrics": serveContent(context, createMetricsPage(context)),
     "/": dashboard,
     "/dashboard/*": dashboard,
-    "/admin/*": async (request, response) => (await loadApi())(request, response),
+    "/admin/*": api.handle,
   };
   const hint = "this port serves /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
   const server = createWebServer(context, createRouter(routes, hint, context));
+
   return {
     address: await listen(server, port),
     drain(graceMs) {
-      stopLoading();
+      api.cancelPreload();
       // Probes and scrapes are answered until the end.
       if (graceMs > 0) return undefined;
       return new Promise((resolve) => {
@@ -74,8 +72,33 @@ export async function startAdminServer(
   };
 }
 
-/** Sends a content, compressed if the client accepts that. */
-function page(
+/**
+ * The admin API is imported a second after the start, so that the service starts sooner. It does not wait for its first
+ * request, because importing and answering together would delay checks.
+ */
+function createLazyApi(context: FrontendContext): { handle: HttpHandler; cancelPreload(): void } {
+  const cancelPreload = context.timers.every(PRELOAD_API_MS, () =>
+    load().catch(context.unexpected),
+  );
+
+  let loading: Promise<HttpHandler> | undefined;
+  function load(): Promise<HttpHandler> {
+    cancelPreload();
+    loading ??= import("./admin-api.ts").then(({ createAdminApi }) => createAdminApi(context));
+    return loading;
+  }
+
+  return {
+    cancelPreload,
+    async handle(request, response) {
+      const handler = await load();
+      return handler(request, response);
+    },
+  };
+}
+
+/** Returns a GET handler that sends the content from `read`, compressed if the client accepts that. */
+function serveContent(
   { readiness }: FrontendContext,
   read: (request: IncomingMessage) => Promise<Content>,
 ): HttpHandler {
@@ -89,15 +112,24 @@ function page(
       "Content-Type": type,
       Vary: "Accept-Encoding",
     };
-    const accepted = String(request.headers["accept-encoding"]);
-    if (body.length < MIN_COMPRESSED || !/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(accepted))
-      return sendBody(response, readiness, status, body, headers);
-    if (!COMPRESSED.has(content)) COMPRESSED.set(content, compress(body));
-    const compressed = await COMPRESSED.get(content)!;
-    sendBody(response, readiness, status, compressed, { ...headers, "Content-Encoding": "gzip" });
+
+    const acceptsGzip = ACCEPTS_GZIP.test(String(request.headers["accept-encoding"]));
+    if (acceptsGzip && body.length >= MIN_COMPRESSED_LENGTH) {
+      const compressed = await compressOnce(content);
+      sendBody(response, readiness, status, compressed, { ...headers, "Content-Encoding": "gzip" });
+    } else {
+      sendBody(response, readiness, status, body, headers);
+    }
   });
 }
 
+function compressOnce(content: Content): Promise<Buffer> {
+  const compressed = compressedBodies.get(content) ?? compress(content.body);
+  compressedBodies.set(content, compressed);
+  return compressed;
+}
+
+/** Adds the metrics of the process to the registry, and returns a function that renders all metrics. */
 function createMetricsPage({ metrics, timers }: FrontendContext) {
   let readProcess: (() => Promise<Metric[]>) | undefined;
   metrics.add(async function* () {
@@ -106,6 +138,7 @@ function createMetricsPage({ metrics, timers }: FrontendContext) {
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();
   });
+
   // Concurrent requests share one response body, so many of them cost no more.
   return withoutOverlap(async () => {
     return { status: 200, type: METRICS_TYPE, body: await metrics.write(timers) };

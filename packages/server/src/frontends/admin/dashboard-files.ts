@@ -37,20 +37,20 @@ const HEADERS = {
   "Referrer-Policy": "same-origin",
 };
 
-const answer = (status: number, type: string, body: string) => {
+const toFile = (status: number, type: string, body: string) => {
   return { status, type: `${type}; charset=utf-8`, body, headers: HEADERS };
 };
 
-type Answer = ReturnType<typeof answer>;
+type StaticFile = ReturnType<typeof toFile>;
 
-const PAGE = answer(200, "text/html", DOCUMENT);
-const ICON_FILE = answer(200, "image/svg+xml", ICON);
+const PAGE = toFile(200, "text/html", DOCUMENT);
+const ICON_FILE = toFile(200, "image/svg+xml", ICON);
 
-/** The page is bundled once. All requests share its answers, and so their compressed forms. */
-let bundle: Promise<{ script: Answer; styles: Answer }> | undefined;
+/** The page is bundled once. All requests share its files, and so their compressed forms. */
+let bundle: Promise<{ script: StaticFile; styles: StaticFile }> | undefined;
 
-/** Returns the answer to a GET of "/" or of a path below "/dashboard/". */
-export async function readDashboardFile(path: string): Promise<Answer> {
+/** Returns the response to a GET of "/" or of a path below "/dashboard/". */
+export async function readDashboardFile(path: string): Promise<StaticFile> {
   switch (path) {
     case "/":
       return PAGE;
@@ -61,15 +61,15 @@ export async function readDashboardFile(path: string): Promise<Answer> {
     case "/dashboard/main.css":
       return (await loadBundle()).styles;
     default:
-      return answer(404, "text/plain", "Unknown path. The dashboard is at /.\n");
+      return toFile(404, "text/plain", "Unknown path. The dashboard is at /.\n");
   }
 }
 
 function loadBundle() {
   bundle ??= bundleDashboard().then(
     ({ script, styles }) => ({
-      script: answer(200, "text/javascript", script),
-      styles: answer(200, "text/css", styles),
+      script: toFile(200, "text/javascript", script),
+      styles: toFile(200, "text/css", styles),
     }),
     (error) => {
       // The next request tries again.

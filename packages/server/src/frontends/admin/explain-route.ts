@@ -1,4 +1,4 @@
-// GET /admin/v1/explain.
+// GET /admin/v1/explain: why a key is denied or allowed. The query names the key, or has the id of one denial.
 
 import { requestError } from "tidegate/internal/options";
 import { toMs } from "tidegate-control/base";
@@ -8,46 +8,60 @@ import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { Explanation } from "../../node/resources.ts";
 import { type AdminCall, findPolicy } from "./admin-call.ts";
-import { loadHistory, readRange } from "./history-route.ts";
-import { keyQuery } from "./request-bodies.ts";
+import { endOfHistoryMs, loadHistory, readRange } from "./history-route.ts";
+import { keyQuery } from "./queries.ts";
 
+/** The default length of the history, and its extent on each side of a denial. */
 const RECENT_MS = 900_000;
 
 export async function getExplanation(call: AdminCall): Promise<Explanation> {
-  const { node, query } = call;
-  const parameters = new URLSearchParams(query);
+  const parameters = new URLSearchParams(call.query);
   const id = parameters.get("id");
-  if (id === null) {
-    const {
-      policy = node.configuration.defaultPolicy,
-      key,
-      cost,
-      plan,
-      ...times
-    } = readQuery(keyQuery, query);
-    if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
-    findPolicy(call, policy);
-    const range =
-      (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
-    const history = range && (await loadHistory(call, { policy, key, ...range }));
-    return explain(node, { policy, key, cost, plan }, history);
-  }
+  if (id === null) return explainKey(call);
+
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
-  const denied = readDenialId(node.control.changes.log.secret, id);
-  if (denied === undefined) {
+  return explainDenial(call, id);
+}
+
+async function explainKey(call: AdminCall): Promise<Explanation> {
+  const { node, query } = call;
+  const {
+    policy = node.configuration.defaultPolicy,
+    key,
+    cost,
+    plan,
+    from,
+    to,
+  } = readQuery(keyQuery, query);
+  if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
+  findPolicy(call, policy);
+
+  const request = { policy, key, cost, plan };
+  if (from === undefined && to === undefined) return explain(node, request);
+
+  const range = readRange(call, { from, to }, RECENT_MS);
+  return explain(node, request, await loadHistory(call, { policy, key, ...range }));
+}
+
+async function explainDenial(call: AdminCall, id: string): Promise<Explanation> {
+  const { node } = call;
+  const decoded = readDenialId(node.control.changes.log.secret, id);
+  if (decoded === undefined) {
     const detail =
       "This id is incomplete, or from another service. Search by policy and key instead.";
     throw new ProblemError("not-found", detail, "id");
   }
-  const { policy, key, cost, plan: chosen, ...denial } = denied;
+  const { policy, key, cost, plan: deniedPlan, ...denial } = decoded;
+
   // The plan may have been removed since.
   const { plans = {} } = findPolicy(call, policy).definition;
-  const plan = chosen && Object.hasOwn(plans, chosen) ? chosen : undefined;
+  const plan = deniedPlan && Object.hasOwn(plans, deniedPlan) ? deniedPlan : undefined;
+
   const history = await loadHistory(call, {
     policy,
     key,
     fromMs: toMs(denial.at) - RECENT_MS,
-    toMs: Math.min(toMs(denial.at) + RECENT_MS, call.node.sharedClock.own().wallMs + 1),
+    toMs: Math.min(toMs(denial.at) + RECENT_MS, endOfHistoryMs(call)),
   });
   return { ...(await explain(node, { policy, key, cost, plan }, history)), denial };
 }

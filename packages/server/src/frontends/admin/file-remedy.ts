@@ -22,20 +22,25 @@ function describeRemedy(
   if (policies.codeOf(policy)) return undefined;
   if (policies.sources?.[policy]?.isImported)
     return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
+
   // Any other edit of the file would stay hidden behind an earlier change.
   const isBlock = key !== undefined && "blocked" in value!;
   if (!isBlock && policies.hasChange({ kind, policy, key })) return undefined;
+
   if (servesExamples)
     return "To change it now, write your policies to tidegate.yaml. They replace the examples.";
   if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE}.`;
+
   const fields = Object.entries({ key, ...value }).map(
     ([name, field]) => `${name}: ${JSON.stringify(field)}`,
   );
+
   const lines = [`To ${isBlock ? "block the key" : "change it"} now, add this to ${FILE}.`];
   if (!policies.inFile(policy, undefined))
     lines.push("This policy is not in the file, so add its limits too.");
   if (policies.inFile(policy, key))
     lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
+
   return [
     ...lines,
     "policies:",

@@ -1,60 +1,63 @@
-// GET /admin/v1/history.
+// GET /admin/v1/history: the recorded traffic of a time range.
 
 import { requestError } from "tidegate/internal/options";
-import { toMs } from "tidegate-control/base";
-import * as v from "valibot";
-import { parameter } from "../../base/json-schemas.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { History } from "../../node/history-resources.ts";
 import { type AdminCall, requirePermission } from "./admin-call.ts";
+import { historyQuery, readTime } from "./queries.ts";
 
 const HOUR_MS = 3_600_000;
-const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
-export const historyQuery = v.strictObject({
-  policy: parameter("Default: all policies that the caller may see"),
-  key: parameter("Adds the history of this key. Needs `policy`"),
-  search: parameter("Adds the keys that contain all these words, in any case"),
-  from: parameter("A time such as 2027-01-31T03:00:00Z. Default: an hour before `to`"),
-  to: parameter("Such a time, or `now`, the default"),
-  fine: parameter(
-    "`true` for steps of ten seconds, if the range begins within the last 20 minutes",
-  ),
-});
+interface TimeRange {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+interface HistoryFilter extends TimeRange {
+  /** Undefined selects all policies that the caller may read. */
+  readonly policy: string | undefined;
+  readonly key: string | undefined;
+  readonly search?: string | undefined;
+  readonly isFine?: boolean;
+}
 
 export async function getHistory(call: AdminCall): Promise<History> {
   const { policy, key, search, from, to, fine = "false" } = readQuery(historyQuery, call.query);
   if (fine !== "true" && fine !== "false") throw requestError("fine", "true or false", fine);
-  if (key !== undefined && policy === undefined)
+  if (key !== undefined && policy === undefined) {
     throw requestError("policy", "the name of the key's policy", policy);
-  // A policy that was removed still has its history.
+  }
+  // The policy need not exist, because a removed one still has its history.
   if (policy !== undefined) requirePermission(call, policy);
+
   const range = readRange(call, { from, to }, HOUR_MS);
   return loadHistory(call, { policy, key, search, isFine: fine === "true", ...range });
 }
 
-type HistoryOf = ReturnType<typeof readRange> &
-  Record<"policy" | "key", string | undefined> & { search?: string | undefined; isFine?: boolean };
-
-export async function loadHistory({ node, caller }: AdminCall, { policy, ...asked }: HistoryOf) {
+/** If the filter names a policy, check the permission for it first. */
+export async function loadHistory(
+  { node, caller }: AdminCall,
+  { policy, ...filter }: HistoryFilter,
+) {
   const isShown = (name: string) => (policy ? name === policy : caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
-  return (await import("../../node/reports/history.ts")).readHistory(node, { ...asked, isShown });
+  const { readHistory } = await import("../../node/reports/history.ts");
+  return readHistory(node, { ...filter, isShown });
 }
 
-/** @param spanMs the length of a range without `from`. */
+/** @param defaultSpanMs the length of a range without `from`. */
 export function readRange(
   call: AdminCall,
-  { from, to = "now" }: Partial<Record<"from" | "to", string | undefined>>,
-  spanMs: number,
-) {
-  const endMs = to === "now" ? call.node.sharedClock.own().wallMs + 1 : readTime("to", to);
-  const fromMs = from === undefined ? endMs - spanMs : readTime("from", from);
-  if (fromMs >= endMs) throw requestError("from", `a time before ${to}`, from);
-  return { fromMs, toMs: endMs };
+  { from, to = "now" }: { from?: string | undefined; to?: string | undefined },
+  defaultSpanMs: number,
+): TimeRange {
+  const toMs = to === "now" ? endOfHistoryMs(call) : readTime("to", to);
+  const fromMs = from === undefined ? toMs - defaultSpanMs : readTime("from", from);
+  if (fromMs >= toMs) throw requestError("from", `a time before ${to}`, from);
+  return { fromMs, toMs };
 }
 
-export function readTime(field: string, time: string): number {
-  if (ISO_TIME.test(time) && toMs(time) >= 0) return toMs(time);
-  throw requestError(field, "a time with its zone, such as 2027-01-31T03:00:00Z", time);
+/** The end of a range is exclusive, so this is a millisecond after now. */
+export function endOfHistoryMs({ node }: AdminCall): number {
+  return node.sharedClock.own().wallMs + 1;
 }

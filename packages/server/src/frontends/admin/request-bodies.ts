@@ -1,4 +1,4 @@
-// The input of admin requests. Definitions have the schemas of the configuration file. So the API accepts the same
+// The bodies of admin requests. Definitions have the schemas of the configuration file. So the API accepts the same
 // policies as the file, and an export is a valid file.
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
@@ -29,23 +29,25 @@ import {
   whole,
   withRun,
 } from "tidegate-schema";
-import * as v from "valibot";
-import { about, optionalOf, parameter } from "../../base/json-schemas.ts";
+import { about } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { requestQuery } from "../../calls/requests.ts";
 import { policyDefinition } from "../../node/resources.ts";
 
-const MAX_PROBLEMS = 10;
+/** The most overrides in a request, and on a page. */
+export const MAX_OVERRIDES = 1_000;
+const MAX_PROBLEMS_SHOWN = 10;
+const MAX_FIELD_LENGTH = 200;
 
+/** A string that is not blank and has no control characters. */
 function line(maxLength: number): Schema<string> {
   const pattern = RegExp(`^(?=.*\\S)[^\\x00-\\x1f\\x7f-\\x9f]{1,${maxLength}}$`);
-  // The regular expressions of some generators of clients have no lookahead.
+  // The OpenAPI document gets a simpler pattern, because some client generators do not support lookahead.
   const keywords = { minLength: 1, maxLength, pattern: "\\S" };
   return about(text(`one line of 1 to ${maxLength} characters`, pattern), keywords);
 }
 
 /** The body of a request that changes something. */
-function changeBody<Own extends Entries>(title: string, entries: Own) {
+function changeBody<Fields extends Entries>(title: string, entries: Fields) {
   const common = {
     reason: described(line(500), 'Why, such as "ticket 4711"'),
     author: optional(line(200), { description: "Default: the name of the caller" }),
@@ -97,8 +99,12 @@ export const removalRequest = changeBody("RemovalRequest", {
   }),
 });
 
+/** A policy without its overrides. Someone who pastes one from the file gets a better message than "unknown key". */
 const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
-  if (!Object.hasOwn(Object(input), "overrides")) return parsePart(policyDefinition, input, report);
+  const hasOverrides =
+    typeof input === "object" && input !== null && Object.hasOwn(input, "overrides");
+  if (!hasOverrides) return parsePart(policyDefinition, input, report);
+
   const wrong = "must be left out: a policy keeps its overrides, and each is set on its own";
   report({ path: ["overrides"], wrong });
   return undefined;
@@ -122,11 +128,8 @@ export const overrideRequest = changeBody("OverrideRequest", {
   keepCounts,
 });
 
-/** The most overrides in a request, and on a page. */
-export const MAX_OVERRIDES = 1_000;
-
-/** Its items are checked later, in slices. */
-const unread = withRun(override, (input) => input);
+/** Is documented as an override, but accepts anything. A batch validates its items later, without blocking checks. */
+const uncheckedOverride = withRun(override, (input) => input);
 const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
   optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { max: MAX_OVERRIDES }), {
     description,
@@ -134,60 +137,16 @@ const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
 
 export const batchRequest = changeBody("BatchRequest", {
   set: batchOf(
-    unread,
+    uncheckedOverride,
     "overrides",
     "Overrides to add or replace. One whose `until` has passed is removed",
   ),
   remove: batchOf(key, "keys", "Keys whose overrides are removed"),
 });
 
-const isPageSize = (size: unknown) =>
-  Number.isInteger(size) && Number(size) >= 1 && Number(size) <= MAX_OVERRIDES;
-
-const pageEntries = {
-  after: parameter("The `next` of the page before"),
-  limit: optionalOf(v.custom<number>(isPageSize, `a whole number from 1 to ${MAX_OVERRIDES}`), {
-    type: "integer",
-    minimum: 1,
-    maximum: MAX_OVERRIDES,
-    description: "Size of the page; default 100",
-  }),
-};
-
-export const changesQuery = v.strictObject({
-  search: parameter("A part of the policy, key, author, reason or summary, in any case"),
-  from: parameter("Only changes since a time such as 2027-01-31T03:00:00Z"),
-  to: parameter("Only changes before this time"),
-  ...pageEntries,
-});
-
-export const overridesQuery = v.strictObject({
-  search: parameter('A part of the key or of the plan, in any case; or "blocked", or "unlimited"'),
-  key: parameter("Only the override with this key or pattern"),
-  ...pageEntries,
-  format: optionalOf(
-    v.picklist(["json", "csv"], '"json" or "csv"'),
-    "csv: the `overridesFile` of the export, without pages",
-  ),
-});
-
-export const keyQuery = v.strictObject({
-  ...requestQuery.entries,
-  from: parameter("Adds `recent`, from a time such as 2027-01-31T03:00:00Z"),
-  to: parameter("The end of that range; without `from`, it has 15 minutes"),
-});
-
-export const explainQuery = v.strictObject({
-  ...v.partial(keyQuery).entries,
-  id: parameter("The `instance` of a denial, instead of the other parameters"),
-});
-
-export const policiesQuery = v.strictObject({
-  format: v.optional(v.picklist(["json", "yaml"], '"json" or "yaml"')),
-});
-
 /**
- * @param pathOf changes the paths in errors.
+ * Validates a body, or a part of one.
+ * @param pathOf maps the path of each problem to the one that the caller is shown.
  * @throws ProblemError with a line for each problem.
  */
 export function readBody<S extends Schema>(
@@ -197,29 +156,34 @@ export function readBody<S extends Schema>(
 ): OutputOf<S> {
   const { value, problems } = parse(schema, body);
   if (problems.length === 0) return value;
+
   const shown = problems
-    .slice(0, MAX_PROBLEMS)
+    .slice(0, MAX_PROBLEMS_SHOWN)
     .map((problem) => ({ ...problem, path: pathOf(problem.path) }));
-  const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
+  const field = formatPath(shown[0]!.path).slice(0, MAX_FIELD_LENGTH) || undefined;
   const lines = shown.map((problem) =>
     describeProblem(problem.path.length > 0 ? problem : { ...problem, path: ["The body"] }),
   );
   throw new ProblemError("invalid-request", lines.join("\n"), field);
 }
 
-/** Checks an override together with its policy. */
+/** Turns `for` into `until`, and validates the override against the limits and plans of its policy. */
 export function readOverride(
   { limits, plans }: PolicyOptions,
-  { for: durationMs, ...override }: OverrideOptions & { readonly for?: number },
+  { for: durationMs, ...fields }: OverrideOptions & { readonly for?: number },
   nowMs: number,
 ): OverrideOptions {
-  if (durationMs !== undefined) {
-    if (override.until !== undefined)
-      throw requestError("until", 'left out when "for" is set', override.until);
-    override.until = toIso(nowMs + durationMs);
+  if (durationMs !== undefined && fields.until !== undefined) {
+    throw requestError("until", 'left out when "for" is set', fields.until);
   }
+  const override =
+    durationMs === undefined ? fields : { ...fields, until: toIso(nowMs + durationMs) };
+
+  // The paths of the problems begin with ["overrides", 0], which the request does not have.
   readBody(policy, { limits, plans, overrides: [override] }, (path) => path.slice(2));
-  if (toMs(override.until ?? nowMs + 1) <= nowMs)
+
+  if (override.until !== undefined && toMs(override.until) <= nowMs) {
     throw requestError("until", "in the future", override.until);
+  }
   return override;
 }

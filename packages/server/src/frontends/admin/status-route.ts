@@ -2,31 +2,33 @@
 
 import { ProblemError } from "../../base/problem.ts";
 import type { ServiceStatus } from "../../node/resources.ts";
-import { type AdminCall, policyNames } from "./admin-call.ts";
+import { type AdminCall, listReadablePolicies } from "./admin-call.ts";
+
+const HIDDEN_PROBLEM = "the configuration has a problem; an admin of all policies can read it";
 
 export async function getStatus(call: AdminCall): Promise<ServiceStatus> {
-  const { caller, status } = call;
-  const mayChange = policyNames(call).filter((name) => caller.may("admin", name));
-  const mayReset = policyNames(call).filter(
-    (name) => caller.may("admin", name) || caller.may("reset", name),
-  );
-  const mayChangeAll = caller.may("admin");
-  const isShown = (name: string) => caller.may("read", name);
-  const all = {
-    ...(await status())(isShown),
-    caller: caller.name,
-    mayChange,
-    mayReset,
-    mayChangeAll,
+  const { caller } = call;
+  const policies = listReadablePolicies(call);
+  const permissions = {
+    mayChange: policies.filter((name) => caller.may("admin", name)),
+    mayReset: policies.filter((name) => caller.may("admin", name) || caller.may("reset", name)),
+    mayChangeAll: caller.may("admin"),
   };
-  if (mayChangeAll) return all;
+
+  const view = await call.status();
+  const status = {
+    ...view((name) => caller.may("read", name)),
+    caller: caller.name,
+    ...permissions,
+  };
+  if (permissions.mayChangeAll) return status;
+
   // A problem can quote any part of the file.
-  const hidden = "the configuration has a problem; an admin of all policies can read it";
-  const nodes = all.nodes.map((node) => ({
+  const nodes = status.nodes.map((node) => ({
     ...node,
-    problems: node.problems.length === 0 ? [] : [hidden],
+    problems: node.problems.length === 0 ? [] : [HIDDEN_PROBLEM],
   }));
-  return { ...all, nodes };
+  return { ...status, nodes };
 }
 
 export async function copyChanges(
@@ -38,6 +40,7 @@ export async function copyChanges(
       "forbidden",
       `${caller.name} lacks the permission "admin" for all policies.`,
     );
+
   await node.control.changes.copyToPrimary();
   node.logger.info(by, "copied the changes of this node to Redis");
   return getStatus(call);
