@@ -2,88 +2,100 @@
 // first locks and reads its rows, and the second writes them and commits. See docs/design/databases.md.
 
 import type pg from "pg";
-import { isBug, isConnectTimeout } from "../../errors.ts";
-import { messageOf } from "../../platform/message-of.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { PostgresCommits } from "./postgres-commits.ts";
 import { SQL_STATE } from "./postgres-errors.ts";
+import { PostgresPool } from "./postgres-pool.ts";
 import { PostgresRows } from "./postgres-rows.ts";
-import { createPool, PostgresSession } from "./postgres-session.ts";
+import { PostgresSession } from "./postgres-session.ts";
 import { PostgresSetUp } from "./postgres-set-up.ts";
 import { PostgresTable, ROLLBACK } from "./postgres-statements.ts";
 import { PreparedStatements } from "./prepared-statements.ts";
-import { type RowDatabase, type RowTransaction, TRANSACTION_MS } from "./row-database.ts";
+import type { RowDatabase, RowTransaction } from "./row-database.ts";
 
-/**
- * Whether to repeat a transaction after an error.
- * - "always": the error proves that nothing was committed, and we have removed its cause.
- * - "once": the cause may have passed. This holds only for a first try that has sent no commit.
- */
-type Retry = "always" | "once" | "never";
+/** One try of a transaction. */
+interface Attempt {
+  readonly transaction: RowTransaction;
+  readonly session: PostgresSession;
+  readonly isFirst: boolean;
+}
+
+/** Why an attempt has failed. */
+type Failure =
+  /** This process has paused for so long that the server has ended the transaction. */
+  | "idle for too long"
+  /** The server or a pooler has lost our prepared statements. Later statements are sent in full. */
+  | "statement lost"
+  | "table dropped"
+  /** The connection is lost, or leads to a server that a failover has made read-only. */
+  | "connection unusable"
+  /** The short timeout of a wait for locks may have struck a later statement. Only a first attempt waits. */
+  | "wait timed out"
+  | "other";
 
 export class PostgresDatabase implements RowDatabase {
   readonly name = "PostgreSQL";
   readonly timeoutMs = 250;
-  readonly #config: pg.ClientConfig;
   readonly #commits = new PostgresCommits();
-  readonly #clock = createSystemClock();
   readonly #prepared = new PreparedStatements();
+  readonly #pool: PostgresPool;
   readonly #setUp: PostgresSetUp;
   readonly #rows: PostgresRows;
-  #pool: pg.Pool | undefined;
 
   /** @param tableName with its schema. */
   constructor(config: pg.ClientConfig, tableName: string) {
+    const clock = createSystemClock();
     const table = new PostgresTable(tableName);
-    this.#config = config;
+    this.#pool = new PostgresPool(config, clock);
     this.#setUp = new PostgresSetUp(table);
-    this.#rows = new PostgresRows(table, this.#clock);
+    this.#rows = new PostgresRows(table, clock);
   }
 
   get isDisconnected(): boolean {
-    return !this.#pool?.totalCount;
+    return this.#pool.isDisconnected;
   }
 
   get persistenceRemedy(): string | undefined {
     return this.#setUp.persistenceRemedy;
   }
 
-  /** Repeats a transaction only if it is certain that the server has committed nothing. */
   async transact(transaction: RowTransaction): Promise<void> {
-    for (let isFirstTry = true; !transaction.isOver; isFirstTry = false) {
-      const session = await this.#connect(transaction);
-      if (transaction.isOver) {
-        session.release();
-        return;
-      }
-      transaction.abort = () => session.close();
+    for (let isFirst = true; !transaction.isOver; isFirst = false) {
+      const session = await this.#openSession(transaction);
+      const attempt = { transaction, session, isFirst };
 
       try {
-        if (this.#commits.isUnconfirmed) await this.#commits.endUnconfirmed(session);
-        if (!this.#setUp.hasTable) await this.#setUp.ensureTable(session);
-        await this.#run(session, transaction, { mayWait: isFirstTry });
+        // Connecting may have used up the transaction's time.
+        if (!transaction.isOver) await this.#run(attempt);
         session.release();
         return;
       } catch (error) {
-        const retry = await this.#recover(error, session, transaction);
-        const isSafeOnce = isFirstTry && !session.hasSentCommit;
-        const mayRetry = retry === "always" || (retry === "once" && isSafeOnce);
-        if (!mayRetry) throw this.#setUp.withRemedy(error);
+        const failure = await this.#abandon(attempt, error);
+        if (!mayRetry(attempt, failure)) throw this.#setUp.withRemedy(error);
+        this.#prepareRetry(failure);
       }
     }
   }
 
   close(): void {
-    void this.#pool?.end();
-    this.#pool = undefined;
+    this.#pool.close();
   }
 
-  async #run(
-    session: PostgresSession,
-    transaction: RowTransaction,
-    options: { mayWait: boolean },
-  ): Promise<void> {
-    const read = await this.#rows.read(session, transaction, options);
+  async #openSession(transaction: RowTransaction): Promise<PostgresSession> {
+    this.#setUp.rejectUnsupported();
+    try {
+      return new PostgresSession(await this.#pool.borrow(transaction), this.#prepared);
+    } catch (error) {
+      throw this.#setUp.withRemedy(error);
+    }
+  }
+
+  async #run({ transaction, session, isFirst }: Attempt): Promise<void> {
+    transaction.abort = () => session.close();
+    if (this.#commits.isUnconfirmed) await this.#commits.endUnconfirmed(session);
+    if (!this.#setUp.hasTable) await this.#setUp.ensureTable(session);
+
+    const read = await this.#rows.read(session, transaction, { mayWait: isFirst });
     const toWrite = transaction.work(read);
     // A read without locks has begun no transaction on the server, so there is none to end.
     if (transaction.toLock.length === 0) return;
@@ -97,58 +109,51 @@ export class PostgresDatabase implements RowDatabase {
     await this.#commits.commit(session, statements);
   }
 
-  /** Ends the session of a failed try, and removes the cause of its error if we can. */
-  async #recover(
-    error: unknown,
-    session: PostgresSession,
-    { awaited }: RowTransaction,
-  ): Promise<Retry> {
+  /** Rolls a failed attempt back and ends its session. Returns the kind of its failure. */
+  async #abandon({ transaction, session }: Attempt, error: unknown): Promise<Failure> {
     const { code } = error as { code?: string };
-    const hasLostStatement = this.#prepared.recover(code);
+    // This comes first, because the rollback is a prepared statement too.
+    const isStatementLost = this.#prepared.recover(code);
     const isConnectionAlive = await tryRollback(session);
 
-    // After a failover, our server is read-only, and a new connection may lead to the new primary.
-    const needsNewConnection = !isConnectionAlive || code === SQL_STATE.readOnly;
-    if (needsNewConnection || this.#setUp.isUnsupported) {
-      session.close();
-    } else {
+    const isConnectionUsable = isConnectionAlive && code !== SQL_STATE.readOnly;
+    if (isConnectionUsable && !this.#setUp.isUnsupported) {
       session.release();
+    } else {
+      session.close();
     }
 
-    // This process has paused for too long, or the server has lost our prepared statements.
-    if (code === SQL_STATE.idleInTransaction || hasLostStatement) {
-      this.#commits.confirmRollback();
-      return "always";
-    }
-
-    // Someone has dropped the table. The next try creates it again.
-    if (code === SQL_STATE.noTable && this.#setUp.hasTable) {
-      this.#setUp.forgetTable();
-      return "always";
-    }
-
-    // The short timeout of a wait for locks may have struck a later statement. The next try does not wait.
-    const hasWaitTimedOut = code === SQL_STATE.timedOut && awaited.length > 0;
-    return needsNewConnection || hasWaitTimedOut ? "once" : "never";
+    if (code === SQL_STATE.idleInTransaction) return "idle for too long";
+    if (isStatementLost) return "statement lost";
+    if (code === SQL_STATE.noTable && this.#setUp.hasTable) return "table dropped";
+    if (!isConnectionUsable) return "connection unusable";
+    if (code === SQL_STATE.timedOut && transaction.awaited.length > 0) return "wait timed out";
+    return "other";
   }
 
-  /** Borrows the pool's connection. While the transaction has time left, it tries again after a timeout. */
-  async #connect(transaction: RowTransaction): Promise<PostgresSession> {
-    for (;;) {
-      this.#setUp.rejectUnsupported();
-      this.#pool ??= createPool(this.#config);
-
-      const startedAt = this.#clock.steady();
-      try {
-        return new PostgresSession(await this.#pool.connect(), this.#prepared);
-      } catch (cause) {
-        // A transaction outlives its time only if this process stood still. The timeouts of the pool and of the server
-        // make no allowance for that, so the error says nothing about the database.
-        const hasPaused = this.#clock.steady() - startedAt > 1_000 * TRANSACTION_MS;
-        const mayRetry = !transaction.isOver && (hasPaused || isConnectTimeout(cause));
-        if (!mayRetry) throw this.#setUp.withRemedy(asOutage(cause));
-      }
+  #prepareRetry(failure: Failure): void {
+    if (failure === "table dropped") {
+      this.#setUp.forgetTable();
+    } else if (failure === "idle for too long" || failure === "statement lost") {
+      this.#commits.confirmRollback();
     }
+  }
+}
+
+/** A transaction must not count twice, so it is repeated only if the server has certainly committed nothing. */
+function mayRetry({ session, isFirst }: Attempt, failure: Failure): boolean {
+  switch (failure) {
+    // These errors prove that nothing was committed, and the next attempt does not have their cause.
+    case "idle for too long":
+    case "statement lost":
+    case "table dropped":
+      return true;
+    // These may have passed, which is worth one more attempt. But a commit may have arrived without an answer.
+    case "connection unusable":
+    case "wait timed out":
+      return isFirst && !session.hasSentCommit;
+    case "other":
+      return false;
   }
 }
 
@@ -158,9 +163,4 @@ function tryRollback(session: PostgresSession): Promise<boolean> {
     () => true,
     () => false,
   );
-}
-
-/** A function for the password may call fetch(), whose TypeError must count as an outage and not as our bug. */
-function asOutage(cause: unknown): unknown {
-  return isBug(cause) ? new Error(messageOf(cause), { cause }) : cause;
 }

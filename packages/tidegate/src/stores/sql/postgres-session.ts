@@ -1,8 +1,7 @@
-// The connection to PostgreSQL, through the package pg. The store has a pool of one connection, and each transaction
-// borrows it as a session. A session sends several statements in one round trip.
+// A session is the use of the connection to PostgreSQL by one transaction, which borrows it from postgres-pool.ts.
+// It can send several statements in one round trip.
 
-import pg, { type Connection, type PoolClient } from "pg";
-import { HAS_PLACEHOLDER, hasPlaceholder } from "../../options/placeholder.ts";
+import type { Connection, PoolClient } from "pg";
 import type { PreparedStatements } from "./prepared-statements.ts";
 
 /** SQL and its parameters. Keys belong into the parameters: logs and traces show the SQL. */
@@ -10,43 +9,6 @@ export type Statement = readonly [sql: string, ...parameters: string[]];
 
 /** The rows of a statement, as text. The application's type parsers do not apply. */
 export type TextRows = string[][];
-
-/**
- * Adds two steps to the end of pg's login:
- * - It rejects a password that is a variable which no program has expanded, even if the server has let us in.
- * - It closes the socket after any failure. pg leaves it open if the client gives up, as when it has no password.
- */
-class CheckedLoginClient extends pg.Client {
-  // @ts-expect-error A pool uses only this overload.
-  override connect(callback: (error?: Error) => void): void {
-    super.connect((loginError: Error) => {
-      // By now, pg has read the password from its source: also from a function, PGPASSWORD or .pgpass.
-      const error = hasPlaceholder(this.password)
-        ? new Error(`the password ${HAS_PLACEHOLDER}; pass the password itself`)
-        : loginError;
-      if (error) this.connection.stream.destroy();
-      callback(error);
-    });
-  }
-}
-
-/** Returns a pool of one connection. It closes when it is idle, since it would keep some hosted databases awake. */
-export function createPool(config: pg.ClientConfig): pg.Pool {
-  const pool = new pg.Pool({
-    fallback_application_name: "tidegate",
-    ...config,
-    // The cast is needed because our connect() has only one of pg's overloads.
-    Client: CheckedLoginClient as never,
-    max: 1,
-    min: 0,
-    connectionTimeoutMillis: 2_000,
-    idleTimeoutMillis: 60_000,
-    allowExitOnIdle: true,
-    pipeline: false,
-  });
-  // An error of an idle connection only removes it from the pool.
-  return pool.on("error", () => {});
-}
 
 export class PostgresSession {
   readonly #client: PoolClient;
