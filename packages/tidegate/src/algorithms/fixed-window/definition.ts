@@ -2,7 +2,12 @@
 // The algorithm itself is in arithmetic.ts.
 
 import { validateWord } from "../../options/options.ts";
-import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import {
+  type AlgorithmWords,
+  type CommonValues,
+  compileWith,
+  defineAlgorithm,
+} from "../algorithm.ts";
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import { FIXED_WINDOW_WIDTH, type FixedWindowLimit } from "./arithmetic.ts";
 
@@ -17,12 +22,13 @@ export interface FixedWindowOptions<Unit extends string = string> extends Window
 
 const STARTS = ["clock", "first-request"] as const;
 
-// A `rule` names the format of a stored state: "fw,60000000" is the code of the algorithm, and the window in
-// microseconds. Windows that start with the first request have a third field, which the Lua twin receives as well.
+/** Stands for this algorithm in a stored state, and in the script of Redis. */
 const CODE = "fw";
+/** Marks a window that starts with the first request, in both places. */
 const ON_REQUEST = 1;
 
 export const FIXED_WINDOW = defineAlgorithm({
+  // Nodes can count apart, and add up their units later.
   additive: true,
   options: {
     ...WINDOW_OPTIONS,
@@ -33,30 +39,44 @@ export const FIXED_WINDOW = defineAlgorithm({
       read: (field, value = "clock") => validateWord(field, value, STARTS),
     },
   },
-  compile({ limit, window: windowUs, start, name, soft }): FixedWindowLimit {
-    const fields = start === "first-request" ? [CODE, windowUs, ON_REQUEST] : [CODE, windowUs];
-    return {
-      algorithm: "fixed-window",
-      limit,
-      windowUs,
-      soft,
-      name,
-      rule: fields.join(","),
-      width: FIXED_WINDOW_WIDTH,
-      start,
-    };
-  },
-  decode(common, rule): FixedWindowLimit {
-    const [, windowUs, onRequest] = rule.split(",");
-    const start = onRequest ? "first-request" : "clock";
-    return this.compile({ ...common, window: Number(windowUs), start }, {});
-  },
+  compile: (values) => createLimit(values, { windowUs: values.window, start: values.start }),
+  decode: (common, rule) => createLimit(common, parseRule(rule)),
   toLua({ limit, windowUs, start }) {
     const onRequest = start === "first-request" ? ON_REQUEST : false;
     return [CODE, limit, windowUs, onRequest];
   },
 });
 
+/** The options that give a stored count its meaning. */
+type Timing = Pick<FixedWindowLimit, "windowUs" | "start">;
+
+function createLimit(
+  { limit, name, soft }: Omit<CommonValues, "unit">,
+  timing: Timing,
+): FixedWindowLimit {
+  return {
+    algorithm: "fixed-window",
+    limit,
+    windowUs: timing.windowUs,
+    soft,
+    name,
+    rule: formatRule(timing),
+    width: FIXED_WINDOW_WIDTH,
+    start: timing.start,
+  };
+}
+
+/** A rule is stored with each count: "fw,60000000" for a minute of the clock, or "fw,60000000,1" with ON_REQUEST. */
+function formatRule({ windowUs, start }: Timing): string {
+  return start === "clock" ? `${CODE},${windowUs}` : `${CODE},${windowUs},${ON_REQUEST}`;
+}
+
+function parseRule(rule: string): Timing {
+  const [_code, windowUs, onRequest] = rule.split(",");
+  return { windowUs: Number(windowUs), start: onRequest ? "first-request" : "clock" };
+}
+
+/** The texts for forms and summaries. Each option has a description and an example. */
 export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
   options: {
     ...WINDOW_WORDS,
