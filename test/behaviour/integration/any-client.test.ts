@@ -11,7 +11,7 @@ import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-suppor
 import { afterAll, beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { ScriptBatch } from "../../../packages/tidegate/src/stores/redis/protocol/batch.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 

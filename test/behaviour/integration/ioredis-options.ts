@@ -14,7 +14,7 @@ import {
   startRedisCluster,
 } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, type TestContext, test, vi } from "vitest";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const OPTIONS = [

@@ -10,7 +10,7 @@ import { startFaultProxy } from "tidegate-test-support/fault-proxy";
 import { startRedis, startRedisCluster } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
 import { test } from "vitest";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const host = "127.0.0.1";

@@ -11,7 +11,7 @@ import {
 } from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test } from "vitest";
 import { connectRedis } from "../../../packages/tidegate/src/internal/redis.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, index) => `k${index}`);

@@ -9,7 +9,7 @@ import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-suppo
 import { beforeAll, describe, type TestContext, test } from "vitest";
 import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { DataWatch } from "../../../packages/tidegate/src/stores/redis/health/data-watch.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 
 beforeAll(extendTimeouts);
 

@@ -17,7 +17,7 @@ import {
   withoutRedis,
 } from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test, vi } from "vitest";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 

@@ -24,7 +24,7 @@ import type { SharedTestStore } from "tidegate-test-support/stores";
 import { beforeAll, describe, type TestContext, test, vi } from "vitest";
 import { readLogin } from "../../../packages/tidegate/src/stores/redis/connection/connectors.ts";
 import { followSentinels } from "../../../packages/tidegate/src/stores/redis/connection/sentinels.ts";
-import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createManualTimer } from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";

@@ -1,4 +1,5 @@
-import { createKeyNames, slotOf } from "../../src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../src/stores/redis/protocol/cluster-slot.ts";
+import { createKeyNames } from "../../src/stores/redis/protocol/key.ts";
 
 /** Returns the Redis key of a policy key, for a store without `hashTag`. */
 export function redisKey(prefix: string, policy: string, key: string): string {

@@ -11,7 +11,7 @@ import {
 } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { slotOf } from "../../../../packages/tidegate/src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../../packages/tidegate/src/stores/redis/protocol/cluster-slot.ts";
 import { redisKey } from "../../../../packages/tidegate/test/support/redis-key.ts";
 import type { Fault, Scene } from "../fault.ts";
 import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from "../orders.ts";

@@ -3,7 +3,7 @@
 // earlier writes of that connection, or until its timeout, and returns their number.
 
 import type { Scheduler } from "../../ports/scheduler.ts";
-import { slotOf } from "./protocol/key.ts";
+import { slotOf } from "./protocol/cluster-slot.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 
 /** Part of a call's time that replicas have. The rest is for the answer to arrive before the timeout. */

@@ -12,7 +12,7 @@ import type { Warning } from "../../ports/telemetry.ts";
 import { storeUnavailable } from "./faults.ts";
 import type { DataWatch } from "./health/data-watch.ts";
 import type { ScriptBatch } from "./protocol/batch.ts";
-import { slotOf } from "./protocol/key.ts";
+import { slotOf } from "./protocol/cluster-slot.ts";
 import { readRawReply } from "./protocol/raw-reply.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 import type { Script } from "./script.ts";

@@ -12,7 +12,7 @@ import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { storeUnavailable } from "./faults.ts";
-import { slotOf, tagOf } from "./protocol/key.ts";
+import { slotOf, tagOf } from "./protocol/cluster-slot.ts";
 import type { RedisCommands } from "./redis-commands.ts";
 import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 

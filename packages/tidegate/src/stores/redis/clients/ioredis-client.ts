@@ -3,7 +3,7 @@
 import type { Cluster, Command, Redis } from "ioredis";
 import { asRecord } from "../../../platform/untyped.ts";
 import type { Warning } from "../../../ports/telemetry.ts";
-import { slotOf } from "../protocol/key.ts";
+import { slotOf } from "../protocol/cluster-slot.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 import type { ConnectionState } from "./client-connection.ts";
 import { exposesQueues, rejectLostCalls, sendWithAsking } from "./ioredis-repeats.ts";

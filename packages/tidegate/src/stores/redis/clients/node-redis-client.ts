@@ -4,7 +4,7 @@
 // the versions of the package are declared as `never`, so that every version fits.
 
 import { invalid } from "../../../options/problem.ts";
-import { slotOf } from "../protocol/key.ts";
+import { slotOf } from "../protocol/cluster-slot.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 import type { ConnectionState } from "./client-connection.ts";
 import { expireInNodeRedis } from "./offline-queues.ts";

@@ -10,7 +10,7 @@ import { systemRandom, systemTimer } from "../../../runtime/system.ts";
 import { createSystemClock } from "../../../runtime/system-clock.ts";
 import { corkAll, createCommand, type ReplyEncoding } from "../clients/ioredis-client.ts";
 import { isSlotMoving } from "../faults.ts";
-import { slotOf } from "../protocol/key.ts";
+import { slotOf } from "../protocol/cluster-slot.ts";
 import type { AfterRepeat, ConnectionEvents, RedisCommands } from "../redis-commands.ts";
 import { CALL_TIMEOUT_MS, CONNECTING_MS } from "../timeouts.ts";
 import { type AbandonableCommand, createAbandonableCommandClass } from "./abandonable-command.ts";

@@ -1,4 +1,4 @@
-// The names of keys in Redis, and their Cluster slots. Two different keys of policies never share a name.
+// The names of keys in Redis. Two different keys of policies never share a name.
 //
 //   tidegate:v3:{api:user}              the key "user" of the policy "api"
 //   tidegate:v3:{api:user}/tokens       its limits of another unit than requests
@@ -8,7 +8,6 @@
 //
 // A Cluster hashes only the text in the first braces, so everything that is stored for one key is in one slot.
 
-import { Buffer } from "node:buffer";
 import { optionError } from "../../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../../policy/counted-key.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
@@ -31,25 +30,33 @@ export type KeyNames = (policy: string, key: string) => string;
 export type HashTag = (request: { readonly policy: string; readonly key: string }) => string;
 
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
-  const start = `${prefix}:${KEY_VERSION}`;
+  const start = `${prefix}:${KEY_VERSION}:`;
 
   return (policyWithUnit, key) => {
-    // This runs for each check. So for speed, a key that needs no escape and a policy without a unit take a shortcut.
-    const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? toSafeName(key) : key;
-    if (hashTag === undefined && !policyWithUnit.includes("/")) {
-      return `${start}:{${policyWithUnit}:${name}}`;
-    }
-
     const policy = withoutUnit(policyWithUnit);
     const unit = policyWithUnit.slice(policy.length);
-    if (hashTag === undefined) return `${start}:{${policy}:${name}}${unit}`;
+    const tag = hashTag === undefined ? "" : `{${toSafeName(readTag(hashTag, policy, key))}}:`;
+    return `${start}${tag}{${policy}:${toSafeName(key)}}${unit}`;
+  };
+}
 
-    const tag: unknown = hashTag({ policy, key });
-    // Redis ignores an empty tag.
-    if (typeof tag !== "string" || tag === "") {
-      throw optionError("hashTag", "a function that returns a non-empty string", tag);
+function readTag(hashTag: HashTag, policy: string, key: string): string {
+  const tag: unknown = hashTag({ policy, key });
+  // Redis ignores an empty tag.
+  if (typeof tag !== "string" || tag === "") {
+    throw optionError("hashTag", "a function that returns a non-empty string", tag);
+  }
+  return tag;
+}
+
+/** Caches the last name, because in a Cluster a check needs the name of its key three times. */
+export function withLastResult(nameOf: KeyNames): KeyNames {
+  let last: { policy: string; key: string; name: string } | undefined;
+  return (policy, key) => {
+    if (last?.policy !== policy || last.key !== key) {
+      last = { policy, key, name: nameOf(policy, key) };
     }
-    return `${start}:{${toSafeName(tag)}}:{${policy}:${name}}${unit}`;
+    return last.name;
   };
 }
 
@@ -65,7 +72,9 @@ export function waiterKey(name: string, choice: string): string {
 
 /** Returns a short string for use in a name. Different strings get different results. */
 function toSafeName(text: string): string {
-  return escapeText(countedKey(text));
+  // This runs for each check, and most keys can stay as they are.
+  const isSafe = text.length <= MAX_COUNTED && !NEEDS_ESCAPE.test(text);
+  return isSafe ? text : escapeText(countedKey(text));
 }
 
 /**
@@ -83,56 +92,4 @@ function escapeCharacter(character: string): string {
   const code = character.charCodeAt(0).toString(16).toUpperCase();
   const isLoneSurrogate = code.length > 2;
   return isLoneSurrogate ? `%u${code}` : `%${code}`;
-}
-
-const CLUSTER_SLOTS = 16_384;
-const CRC_POLYNOMIAL = 0x1021;
-
-/** The checksum of each single byte. */
-const CRC_TABLE = new Uint16Array(256).map((_, byte) => {
-  let crc = byte << 8;
-  for (let bit = 0; bit < 8; bit += 1) {
-    crc = crc & 0x8000 ? (crc << 1) ^ CRC_POLYNOMIAL : crc << 1;
-  }
-  return crc;
-});
-
-const NOT_ASCII = /[^\0-\x7f]/;
-
-/** Returns the hash tag of a Redis key, or the whole key if it has none. */
-export function tagOf(name: string): string {
-  const open = name.indexOf("{");
-  return open < 0 ? name : name.slice(open + 1, name.indexOf("}", open));
-}
-
-/**
- * Returns the Cluster slot, 0 to 16383, of a Redis key: CRC16 (XMODEM) of its hash tag, or of the whole key.
- * Source: Redis Cluster specification, "Key distribution model".
- */
-export const slotOf: (name: string) => number = withLastResult((name) => {
-  const tag = tagOf(name);
-  // Encoding takes longer than all the rest, and ASCII needs none.
-  const bytes = NOT_ASCII.test(tag) ? Buffer.from(tag).toString("latin1") : tag;
-  return crc16(bytes) % CLUSTER_SLOTS;
-});
-
-/** @param bytes a string with one character for each byte. */
-function crc16(bytes: string): number {
-  let crc = 0;
-  for (let index = 0; index < bytes.length; index += 1) {
-    const tableIndex = ((crc >> 8) ^ bytes.charCodeAt(index)) & 0xff;
-    crc = ((crc << 8) ^ CRC_TABLE[tableIndex]!) & 0xffff;
-  }
-  return crc;
-}
-
-/** Remembers the last result: in a Cluster, a check needs the name of its key three times, and its slot twice. */
-export function withLastResult<Result>(work: (first: string, second: string) => Result) {
-  let last: { first: string; second: string; result: Result } | undefined;
-  return (first: string, second = ""): Result => {
-    if (last?.first !== first || last.second !== second) {
-      last = { first, second, result: work(first, second) };
-    }
-    return last.result;
-  };
 }

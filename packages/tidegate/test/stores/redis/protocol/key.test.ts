@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
-import { createKeyNames, slotOf } from "../../../../src/stores/redis/protocol/key.ts";
+import { slotOf } from "../../../../src/stores/redis/protocol/cluster-slot.ts";
+import { createKeyNames } from "../../../../src/stores/redis/protocol/key.ts";
 import { redisKey } from "../../../support/redis-key.ts";
 
 const policyArbitrary = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,5}$/);
