@@ -26,7 +26,7 @@ export class OpenCalls {
     this.#timer = timer;
   }
 
-  /** Validates the options, runs the call and counts it. If its signal aborts, it continues, and so stays counted. */
+  /** Like track(), for a call with options, which it validates. An aborted call continues, and stays counted. */
   run<T>(name: CallName, options: CallOptions | undefined, call: () => Awaitable<T>): Promise<T> {
     return runCall(name, options, () => this.track(call()));
   }
@@ -34,8 +34,8 @@ export class OpenCalls {
   /** Counts a call until it has its answer. Use the result in place of the argument. */
   track<Answer>(answer: Awaitable<Answer>): Promise<Answer> {
     const promise = Promise.resolve(answer) as Promise<Answer>;
-    const isPending = typeof answer === "object" && answer !== null && "then" in answer;
-    if (!isPending) return promise;
+    // A store in memory has answered already.
+    if (!isThenable(answer)) return promise;
 
     this.#count += 1;
     return promise.then(this.#onAnswer, this.#onError);
@@ -62,4 +62,8 @@ export class OpenCalls {
     this.#count -= 1;
     if (this.#count === 0) this.#allEnded?.resolve();
   }
+}
+
+function isThenable(value: unknown): boolean {
+  return typeof value === "object" && value !== null && "then" in value;
 }

@@ -13,6 +13,7 @@ import { startsOnRequest } from "../algorithms/fixed-window/arithmetic.ts";
 import { type KeyHold, periodStartOf, sumHeldUnits, takesBack } from "../algorithms/state/holds.ts";
 import { formatInstant, mapLimits, type State } from "../algorithms/state/state.ts";
 import type { Policy } from "../policy/policy.ts";
+import { omitUndefined } from "./optional-fields.ts";
 
 /** The usage of one limit of a key. All numbers are units, read at one instant. */
 export interface LimitUsage {
@@ -74,20 +75,18 @@ export function buildUsage(
     // A window that starts with the first request has no period until then.
     const hasPeriod = periodStart !== undefined && (total > 0 || !startsOnRequest(limit));
 
-    return {
+    return omitUndefined<LimitUsage>({
       name: limitNames[state.index]!,
-      ...(unit && { unit }),
+      unit,
       limit: limit.limit,
       used,
       held,
       remaining: remainingOf(limit, state),
-      ...(isUsedUp && { availableAt: formatInstant(now + waitUs) }),
-      ...(used > 0 && { resetAt: formatInstant(now + resetAfterUs(limit, state)) }),
-      ...(hasPeriod && {
-        periodStart: formatInstant(periodStart),
-        periodEnd: formatInstant(windowEnd(limit, state)),
-      }),
-      ...(limit.keepsPrevious && { previous: previousTotalOf(state) }),
-    };
+      availableAt: isUsedUp ? formatInstant(now + waitUs) : undefined,
+      resetAt: used > 0 ? formatInstant(now + resetAfterUs(limit, state)) : undefined,
+      periodStart: hasPeriod ? formatInstant(periodStart) : undefined,
+      periodEnd: hasPeriod ? formatInstant(windowEnd(limit, state)) : undefined,
+      previous: limit.keepsPrevious ? previousTotalOf(state) : undefined,
+    });
   });
 }

@@ -1,5 +1,5 @@
 // The policies of a limiter, by name. Requests look up their limits here, and setPolicy(), overrides and grants edit
-// them at run time. An "entry" is a compiled policy with its store; policy-entry.ts shows the forms of a policy.
+// them at run time. An "entry" is a compiled policy with its store (policy-entry.ts).
 
 import { TidegateError } from "../../errors.ts";
 import type {
@@ -19,7 +19,6 @@ import { type GrantName, GrantTable } from "../../policy/grants/grant-table.ts";
 import type { Grant } from "../../policy/grants/granted-window.ts";
 import { inheritOverrides } from "../../policy/overrides/inherit-overrides.ts";
 import { unmatchedWarning } from "../../policy/overrides/replaced-limits.ts";
-import { limitSetsOf } from "../../policy/plans.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
@@ -32,7 +31,8 @@ import type { SharedStore } from "../../ports/shared-store.ts";
 import type { PolicyStore } from "../../ports/store.ts";
 import type { InternalTelemetry, Warning } from "../../ports/telemetry.ts";
 import { describePolicy } from "./describe-policy.ts";
-import { createEntry, type PolicyEntry, type PolicyForms } from "./policy-entry.ts";
+import { type Activation, createActivation, NO_ACTIVATION } from "./policy-activation.ts";
+import { createEntry, type EntrySource, type PolicyEntry } from "./policy-entry.ts";
 import { hasChoice, isShadow, type Target, TargetFinder } from "./target.ts";
 
 export interface PolicyEntriesOptions {
@@ -49,12 +49,6 @@ export interface PolicyEntriesOptions {
 
 /** The edits that an application can make. */
 export type PolicyEditor = Pick<PolicyEntries, "set" | "setOverride" | "setGrant" | "delete">;
-
-/** Informs the rest of the limiter when a policy begins or ceases to decide requests. */
-interface Activation {
-  activate(entry: PolicyEntry, replaced: PolicyEntry | undefined): void;
-  retire(entry: PolicyEntry): void;
-}
 
 export class PolicyEntries {
   /** The extra units that single keys have been given. */
@@ -149,7 +143,7 @@ export class PolicyEntries {
    * The copy and the original share a policy's table of overrides, until one of them replaces that policy.
    */
   copy(): PolicyEntries {
-    const copy = new PolicyEntries(this.#options, { activate() {}, retire() {} });
+    const copy = new PolicyEntries(this.#options, NO_ACTIVATION);
     for (const { name, compiled, written } of this.#entries.values()) {
       copy.#install(name, { compiled, written });
     }
@@ -251,8 +245,8 @@ export class PolicyEntries {
   }
 
   /** Builds the entry of a policy, and puts it in force. */
-  #install(name: string, forms: PolicyForms): void {
-    const { compiled } = forms;
+  #install(name: string, source: EntrySource): void {
+    const { compiled } = source;
     if (compiled.limits.base.name !== name) {
       throw optionError("name", "the name of the compiled policy", name);
     }
@@ -260,7 +254,7 @@ export class PolicyEntries {
     const coordination = validateWord("coordination", compiled.coordination, COORDINATIONS);
     const store = this.#options.storeOf(coordination);
     const replaced = this.#entries.get(name);
-    const entry = createEntry(forms, { store, coordination }, replaced);
+    const entry = createEntry(source, { store, coordination }, replaced);
 
     this.#activation.activate(entry, replaced);
     this.#entries.set(name, entry);
@@ -282,21 +276,6 @@ export class PolicyEntries {
     const message = unknownName("policy", name, "this limiter", [...this.#entries.keys()]);
     return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
   }
-}
-
-function createActivation(targets: TargetFinder, telemetry?: InternalTelemetry): Activation {
-  return {
-    activate({ name, limits, plans, store }, replaced) {
-      for (const set of limitSetsOf(limits, plans)) targets.warnOfUnevenSplit(set);
-
-      if (replaced?.store !== store) replaced?.store.forget?.(name);
-      for (const policy of limits.policies) store.use?.(policy);
-      telemetry?.policySet?.(name);
-    },
-    retire({ name, store }) {
-      store.forget?.(name);
-    },
-  };
 }
 
 /** If a policy uses the shared store, it gets the store's defaults for the options that it leaves out. */

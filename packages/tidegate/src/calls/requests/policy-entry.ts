@@ -1,10 +1,7 @@
-// The form of a policy that requests use. A policy goes through three forms:
+// An "entry" is a policy that is ready for requests: it is compiled, and has its store.
 //
-//   PolicyOptions     as the application has written it
-//   CompiledPolicy    validated: a LimitSet for its own limits and for each plan, and its overrides
-//   PolicyEntry       the same with its store, ready for requests
-//
-// A store sees none of these. It gets a `Policy`: those limits of one LimitSet that have the same unit.
+// An entry has a LimitSet for its own limits and for each plan. A store sees neither. It gets a `Policy`, which is
+// those limits of one LimitSet that count the same unit.
 
 import type { LimitChoice } from "../../limiter.ts";
 import type { CompiledPolicy } from "../../policy/compile-policy.ts";
@@ -14,23 +11,23 @@ import { createChooser, limitSetsOf, type Plans } from "../../policy/plans.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { CoordinationName, PolicyOptions } from "../../policy/policy-options.ts";
 import type { PolicyStore } from "../../ports/store.ts";
-import type { CountedTarget } from "./target.ts";
+import { type CountedTarget, targetWithoutOverride } from "./target.ts";
 
-/** The earlier forms of a policy. */
-export interface PolicyForms {
-  /** Undefined if the limiter has received the policy in its compiled form. */
+/** The definition from which an entry is built. The entry keeps it, so that it can be copied and rebuilt. */
+export interface EntrySource {
+  /** The application's options. Undefined if the limiter has received the policy in its compiled form. */
   readonly written: PolicyOptions | undefined;
   readonly compiled: CompiledPolicy;
 }
 
-/**
- * A "target" (target.ts) has the limits that decide one request. Without a plan or an override, those are the policy's
- * own. So an entry also has the fields of a target, which saves an object for each such request.
- */
-export interface PolicyEntry extends PolicyForms, CountedTarget {
+export interface PolicyEntry extends EntrySource {
   readonly name: string;
   readonly coordination: CoordinationName;
   readonly store: PolicyStore;
+  /** The policy's own limits, as opposed to those of a plan or an override. */
+  readonly limits: LimitSet;
+  /** The same, in the form in which TargetFinder returns limits. Requests share it, which saves an object for each. */
+  readonly defaultTarget: CountedTarget;
   readonly plans: Plans;
   readonly overrides: OverrideTable;
   /** The policy's own limits, if a plain check can pass them straight to the store. */
@@ -49,7 +46,7 @@ export interface PolicyEntry extends PolicyForms, CountedTarget {
 
 /** @param replaced the entry that the policy has had so far. */
 export function createEntry(
-  { written, compiled }: PolicyForms,
+  { written, compiled }: EntrySource,
   { store, coordination }: Pick<PolicyEntry, "store" | "coordination">,
   replaced: PolicyEntry | undefined,
 ): PolicyEntry {
@@ -66,12 +63,9 @@ export function createEntry(
   ]);
 
   return {
-    // The first four fields make it a target without an override.
-    limits,
-    fixed: undefined,
-    override: undefined,
-    msUntilCostFits: undefined,
     name: limits.base.name,
+    limits,
+    defaultTarget: targetWithoutOverride(limits),
     direct: findDirectPolicy(limits, units),
     overrides,
     store,

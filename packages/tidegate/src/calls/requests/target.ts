@@ -40,9 +40,12 @@ interface FixedTarget {
   readonly blockedUntil: number;
 }
 
-/** A policy. It is itself the target of a request that has no plan, override or grant, which saves an object. */
-interface PolicyRules extends CountedTarget {
+/** The fields of a policy from which its targets follow. */
+interface PolicyRules {
   readonly name: string;
+  readonly limits: LimitSet;
+  /** The target of a request that has no plan, override or grant. */
+  readonly defaultTarget: CountedTarget;
   readonly overrides: OverrideTable;
   readonly plans: Plans;
   readonly choose: (choice: LimitChoice) => LimitSet;
@@ -84,7 +87,7 @@ export class TargetFinder {
     const isChosen = hasChoice(request);
     const hasOverridesOrGrants =
       policy.overrides.size > 0 || this.#grants.policies.has(policy.name);
-    if (!isChosen && !hasOverridesOrGrants) return policy;
+    if (!isChosen && !hasOverridesOrGrants) return policy.defaultTarget;
 
     const chosen = isChosen ? policy.choose(request) : policy.limits;
     // Only overrides and grants depend on the time, so other requests save reading the clock.
@@ -109,9 +112,7 @@ export class TargetFinder {
     const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
     const overridden = found?.effect?.over(chosen) ?? chosen;
     const limits = this.#grants.raise(overridden, key, nowUs);
-    if (found === undefined) {
-      return { limits, fixed: undefined, override: undefined, msUntilCostFits: undefined };
-    }
+    if (found === undefined) return targetWithoutOverride(limits);
 
     const { options } = found;
     if (options.unlimited) {
@@ -131,6 +132,10 @@ export class TargetFinder {
       : findMsUntilCostFits(policy, found, query);
     return { limits, fixed: undefined, override: options.key, msUntilCostFits };
   }
+}
+
+export function targetWithoutOverride(limits: LimitSet): CountedTarget {
+  return { limits, fixed: undefined, override: undefined, msUntilCostFits: undefined };
 }
 
 /** Whether a request names a plan or brings its own limits. */

@@ -1,22 +1,18 @@
-// The steps of one attempt to reserve, in their order:
+// One attempt to reserve. It takes the units and the permits of a call under one id, by which they are settled later.
 //
-//   createAttempt()   chooses the id of the reservation
-//   readTerms()       decides what the stores hold under that id, and for how long
-//   hold()            takes the units and permits, and leaves the decisions in the parts
-//   conclude()        builds the reservation from those decisions
-//
-// A part is one counter that the call touches: that of a policy, a unit and a key.
+// A "part" is one counter that the call touches: that of a policy, a unit and a key. The stores write their decision
+// into each part, because that saves an allocation.
 
-import type { ReserveOptions } from "../../limiter.ts";
+import type { Reservation, ReserveOptions } from "../../limiter.ts";
 import { memoize } from "../../platform/memoize.ts";
-import type { ReserveHints, WaiterHint } from "../../policy/hints.ts";
+import type { ReserveHints } from "../../policy/hints.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { recordUs } from "../../policy/policy-settings.ts";
-import { rejectBareNumber, requestError, validateId } from "../../policy/request.ts";
-import type { Awaitable } from "../../ports/awaitable.ts";
+import { validateId } from "../../policy/request.ts";
+import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import { createSystemId } from "../../runtime/system.ts";
+import { readDurationUs } from "../call-duration.ts";
 import { reportDecision } from "../lists/list-decision.ts";
 import { take } from "../lists/take.ts";
 import type { PartList } from "../requests/parts.ts";
@@ -34,6 +30,18 @@ const DEFAULT_TTL_MS = 60_000;
  */
 type IdSource = "caller" | "client" | "limiter";
 
+/**
+ * The guarantees that a take gives to the store, by the source of its id:
+ * - `fresh`: the id belongs to no earlier call, so the store need not look for a record under it.
+ * - `freshPermit`: not even a duplicate of this call can hold a permit under it.
+ * - `isOnce`: no retry will follow, so a permit that is granted after the timeout must be released.
+ */
+const GUARANTEES_BY_ID_SOURCE = {
+  caller: { fresh: false, freshPermit: false, isOnce: false },
+  client: { fresh: true, freshPermit: false, isOnce: true },
+  limiter: { fresh: true, freshPermit: true, isOnce: true },
+} as const;
+
 /** One call of `reserve`, with valid requests and a valid id. */
 export interface Attempt {
   readonly list: PartList;
@@ -42,14 +50,17 @@ export interface Attempt {
   readonly id: string;
   readonly idSource: IdSource;
   readonly options: ReserveOptions | undefined;
-  /** Set for a job of schedule(), which asks again after a denial. */
-  readonly waiter: WaiterHint | undefined;
+  readonly hints: ReserveHints | undefined;
 }
 
-interface HoldTerms extends ReservationTerms {
-  readonly takesPermits: boolean;
-}
+/** Builds the result of an attempt, once the stores have decided its parts. */
+export type Conclude = (
+  attempt: Attempt,
+  terms: ReservationTerms,
+  outcomes: Outcome[],
+) => Reservation;
 
+/** @throws TidegateError INVALID_REQUEST for an invalid id. */
 export function createAttempt(
   list: PartList,
   options?: ReserveOptions,
@@ -63,7 +74,43 @@ export function createAttempt(
 
   const id = givenId ?? createSystemId();
   const parts = list.isBlocked ? [] : list.parts;
-  return { list, parts, id, idSource, options, waiter: hints?.waiter };
+  return { list, parts, id, idSource, options, hints };
+}
+
+/**
+ * Takes the units and the permits of an attempt from the stores, and returns the result of `conclude`.
+ * @throws TidegateError INVALID_REQUEST for an invalid `ttl`.
+ */
+export function runAttempt(attempt: Attempt, conclude: Conclude): Awaitable<Reservation> {
+  const { list, parts, id, idSource, options, hints } = attempt;
+  const permitTtlUs = findPermitTtlUs(parts);
+  const defaultTtlMs = Math.max(DEFAULT_TTL_MS, permitTtlUs / 1_000);
+  const ttlUs = readDurationUs("ttl", options?.ttl, defaultTtlMs);
+
+  // The store records the units under the id, for the settlement. A permit is its own record.
+  const needsRecord = !parts.every(({ policy }) => hasOnlyPermits(policy));
+  const terms = { id, recordTtlUs: needsRecord ? ttlUs : undefined };
+
+  const { fresh, freshPermit, isOnce } = GUARANTEES_BY_ID_SOURCE[idSource];
+  const taken = take(parts, {
+    record: needsRecord ? { id, ttlUs, fresh, holds: true } : undefined,
+    permit: permitTtlUs > 0 ? id : undefined,
+    freshPermit,
+    isOnce,
+    waiter: hints?.waiter ? prepareWaiterTake(list, hints.waiter) : undefined,
+  });
+  return andThen(taken, (outcomes) => conclude(attempt, terms, outcomes));
+}
+
+/** The usual conclusion: reports the decision to the telemetry, and returns the reservation. */
+export const reportAndBuild: Conclude = ({ list, hints }, terms, outcomes) => {
+  if (hints?.waiter) return answerWaiter(list, hints.waiter, terms, outcomes);
+  return buildReservation(list, reportDecision(list), terms, outcomes);
+};
+
+/** Turns off `blockFor` in an attempt whose caller is going to ask again. Its denial must not block the key. */
+export function deferBlocks({ parts }: Attempt): void {
+  for (const part of parts) part.policy = withoutBlockFor(part.policy);
 }
 
 function findIdSource(options?: ReserveOptions, hints?: ReserveHints): IdSource {
@@ -71,58 +118,8 @@ function findIdSource(options?: ReserveOptions, hints?: ReserveHints): IdSource 
   return hints?.newId === undefined ? "limiter" : "client";
 }
 
-/** @throws TidegateError INVALID_REQUEST for an invalid `ttl`. */
-export function readTerms({ id, parts, options }: Attempt): HoldTerms {
-  const permitTtlUs = findPermitTtlUs(parts);
-  const ttlUs = readDurationUs("ttl", options?.ttl, Math.max(DEFAULT_TTL_MS, permitTtlUs / 1_000));
-
-  // The store records the units under the id, for the settlement. A permit is its own record.
-  const needsRecord = !parts.every(({ policy }) => hasOnlyPermits(policy));
-  return { id, recordTtlUs: needsRecord ? ttlUs : undefined, takesPermits: permitTtlUs > 0 };
-}
-
-/** Takes the units and the permits from the stores. */
-export function hold(attempt: Attempt, terms: HoldTerms): Awaitable<Outcome[]> {
-  const { list, parts, id, idSource, waiter } = attempt;
-  const { recordTtlUs: ttlUs, takesPermits } = terms;
-
-  // Only a caller's id can belong to an earlier call. But a client's call may arrive twice, so its permit may exist.
-  const isFirstUse = idSource !== "caller";
-  const isPermitNew = idSource === "limiter";
-
-  return take(parts, {
-    record: ttlUs === undefined ? undefined : { id, ttlUs, fresh: isFirstUse, holds: true },
-    permit: takesPermits ? id : undefined,
-    freshPermit: isPermitNew,
-    isOnce: isFirstUse,
-    waiter: waiter && prepareWaiterTake(list, waiter),
-  });
-}
-
-/** Reports the decision to the telemetry, and returns the reservation. */
-export function conclude({ list, waiter }: Attempt, terms: ReservationTerms, outcomes: Outcome[]) {
-  if (waiter) return answerWaiter(list, waiter, terms, outcomes);
-  return buildReservation(list, reportDecision(list), terms, outcomes);
-}
-
-/** Turns off `blockFor` in these parts, for a caller who is going to ask again. Its denial must not block the key. */
-export function deferBlocks(parts: readonly CallPart[]): void {
-  for (const part of parts) part.policy = withoutBlockFor(part.policy);
-}
-
 /** Returns a policy whose denials start no block. A running block still holds. */
 const withoutBlockFor = memoize((policy: Policy) => {
   if (policy.blockUs === 0) return policy;
   return { ...policy, blockUs: 0, identity: `${policy.identity} waits` };
 });
-
-/** Parses a duration among the options of a call, such as "30s". */
-export function readDurationUs(field: string, duration: unknown, defaultMs: number): number {
-  rejectBareNumber(field, duration);
-
-  try {
-    return recordUs(field, duration, defaultMs);
-  } catch {
-    throw requestError(field, 'a duration such as "30s", of at most 1d', duration);
-  }
-}

@@ -31,27 +31,22 @@ export function keepAlive(
   async function extend(): Promise<void> {
     // The store restarts the ttl before its answer arrives. To be safe, count the new ttl from before the call.
     const cancelNewExpiry = timer.after(ttlMs, reportLoss);
-    const isHeld = await limiter.extend(reservation).catch(() => "unknown" as const);
+    const result = await limiter.extend(reservation).then(toResult, () => "unanswered" as const);
 
-    if (isStopped) {
-      cancelNewExpiry();
-      return;
-    }
-    if (isHeld === false) {
-      cancelNewExpiry();
-      stop();
-      reportLoss();
-      return;
-    }
-
-    if (isHeld === true) {
+    if (result === "extended" && !isStopped) {
       cancelExpiry();
       cancelExpiry = cancelNewExpiry;
     } else {
-      // The call has failed, so the earlier expiry stays.
       cancelNewExpiry();
     }
-    cancelNextExtension = timer.after(intervalMs, extend);
+    if (isStopped) return;
+
+    if (result === "lost") {
+      stop();
+      reportLoss();
+    } else {
+      cancelNextExtension = timer.after(intervalMs, extend);
+    }
   }
 
   function stop(): void {
@@ -65,6 +60,10 @@ export function keepAlive(
   }
 
   return stop;
+}
+
+function toResult(isHeld: boolean): "extended" | "lost" {
+  return isHeld ? "extended" : "lost";
 }
 
 /** The permits of concurrency limits have a ttl of their own. */

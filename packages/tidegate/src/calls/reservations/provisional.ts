@@ -5,49 +5,56 @@
 // denies the request, that is final, and we ask again to start the block.
 
 import type { Reservation } from "../../limiter.ts";
-import type { ReserveHints } from "../../policy/hints.ts";
-import { type Awaitable, andThen } from "../../ports/awaitable.ts";
+import type { Awaitable } from "../../ports/awaitable.ts";
 import { denies } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
 import { buildListDecision, lacksPermit, reportDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { type Attempt, conclude, createAttempt, deferBlocks, hold, readTerms } from "./attempt.ts";
+import {
+  type Attempt,
+  type Conclude,
+  createAttempt,
+  deferBlocks,
+  reportAndBuild,
+  runAttempt,
+} from "./attempt.ts";
 import { buildEmptyReservation, buildReservation, copyRequests } from "./build-reservation.ts";
 import { holdsNothing } from "./holdings.ts";
 import { settle } from "./settlements.ts";
 
-export function reserveProvisionally(
-  attempt: Attempt,
-  hints: ReserveHints,
-): Awaitable<Reservation> {
-  const { list, parts, id } = attempt;
-  const mayBlock = parts.some(({ policy }) => policy.blockUs > 0);
-  if (mayBlock) deferBlocks(parts);
+export function reserveProvisionally(attempt: Attempt): Awaitable<Reservation> {
+  const mayBlock = attempt.parts.some(({ policy }) => policy.blockUs > 0);
+  if (!mayBlock) return runAttempt(attempt, concludeProvisionally);
 
-  const terms = readTerms(attempt);
-  return andThen(hold(attempt, terms), (outcomes) => {
-    if (lacksOnlyPermits(parts)) {
-      return { ...buildEmptyReservation(list, buildListDecision(list), id), provisional: true };
-    }
-    if (mayBlock && parts.some(denies)) {
-      // If this returns a promise, the promise of the whole call adopts it.
-      return decideWithBlockFor(attempt, hints) as Reservation;
-    }
-    return conclude(attempt, terms, outcomes);
-  });
+  deferBlocks(attempt);
+  return runAttempt(attempt, concludeOrStartBlock);
 }
 
+const concludeProvisionally: Conclude = (attempt, terms, outcomes) => {
+  const { list, parts, id } = attempt;
+  if (!lacksOnlyPermits(parts)) return reportAndBuild(attempt, terms, outcomes);
+  return { ...buildEmptyReservation(list, buildListDecision(list), id), provisional: true };
+};
+
+const concludeOrStartBlock: Conclude = (attempt, terms, outcomes) => {
+  const { parts } = attempt;
+  const isFinalDenial = parts.some(denies) && !lacksOnlyPermits(parts);
+  if (!isFinalDenial) return concludeProvisionally(attempt, terms, outcomes);
+
+  // If this returns a promise, the promise of the whole call adopts it.
+  return repeatWithBlockFor(attempt) as Reservation;
+};
+
 /** Repeats a denied attempt with `blockFor` in force. It needs a new id, or the store would only replay the denial. */
-function decideWithBlockFor(first: Attempt, hints: ReserveHints): Awaitable<Reservation> {
-  const list = recreateParts(first.list, hints);
+function repeatWithBlockFor(first: Attempt): Awaitable<Reservation> {
+  const list = recreateParts(first);
   const second = createAttempt(list, { ttl: first.options?.ttl });
-  const terms = readTerms(second);
 
-  return andThen(hold(second, terms), (outcomes) => {
-    // If we have generated the first id, nobody knows it, and the second attempt simply replaces the first.
-    if (first.idSource === "limiter") return conclude(second, terms, outcomes);
+  // If we have generated the first id, nobody knows it, and the second attempt simply replaces the first.
+  if (first.idSource === "limiter") return runAttempt(second, reportAndBuild);
 
+  return runAttempt(second, (_second, terms, outcomes) => {
     const decision = buildListDecision(list);
     if (!decision.allowed) return buildEmptyReservation(list, reportDecision(list), first.id);
 
@@ -72,7 +79,7 @@ function lacksOnlyPermits(parts: readonly CallPart[]): boolean {
 }
 
 /** Returns new parts for the same requests, without decisions and with `blockFor` in force. */
-function recreateParts(list: PartList, hints: ReserveHints): PartList {
+function recreateParts({ list, hints }: Attempt): PartList {
   const requests = copyRequests(list);
   return createParts(list.context, list.isList ? requests : requests[0]!, hints);
 }

@@ -10,12 +10,12 @@
 
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../../limiter.ts";
 import type { ReserveHints } from "../../policy/hints.ts";
-import { type Awaitable, andThen } from "../../ports/awaitable.ts";
+import type { Awaitable } from "../../ports/awaitable.ts";
 import { untilAborted } from "../abort.ts";
 import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { answerGivenUp, type WaiterAnswer } from "../waiting/waiter-answer.ts";
-import { conclude, createAttempt, deferBlocks, hold, readTerms } from "./attempt.ts";
+import { createAttempt, deferBlocks, reportAndBuild, runAttempt } from "./attempt.ts";
 import { holdsNothing } from "./holdings.ts";
 import { reserveProvisionally } from "./provisional.ts";
 import { extend, settle } from "./settlements.ts";
@@ -51,21 +51,20 @@ function reserve(
   hints?: ReserveHints,
 ): Awaitable<Reservation> {
   const attempt = createAttempt(list, options, hints);
-  const { parts, waiter } = attempt;
+  const waiter = hints?.waiter;
 
   // A job that has given up behind others takes nothing. It calls only to have its denial reported.
   if (waiter?.deniedBy !== undefined) {
-    deferBlocks(parts);
+    deferBlocks(attempt);
     return answerGivenUp(list, waiter, attempt.id);
   }
-  if (hints?.awaitsPermit && parts.some(({ policy }) => policy.hasPermits)) {
-    return reserveProvisionally(attempt, hints);
+  if (hints?.awaitsPermit && attempt.parts.some(({ policy }) => policy.hasPermits)) {
+    return reserveProvisionally(attempt);
   }
 
   // Under `blockFor`, a denial blocks the key. That must not happen to a job that only waits for its turn.
-  if (waiter) deferBlocks(parts);
-  const terms = readTerms(attempt);
-  return andThen(hold(attempt, terms), (outcomes) => conclude(attempt, terms, outcomes));
+  if (waiter) deferBlocks(attempt);
+  return runAttempt(attempt, reportAndBuild);
 }
 
 /** After an abort, the caller never receives the id that we have generated. So only we can end the reservation. */

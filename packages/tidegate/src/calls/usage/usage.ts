@@ -7,6 +7,7 @@
 // limits, or the policy's own, still have a count. All stores then give the same answer.
 
 import { formatInstant } from "../../algorithms/state/state.ts";
+import { omitUndefined } from "../../decisions/optional-fields.ts";
 import type { LimitUsage } from "../../decisions/usage.ts";
 import type { KeyRequest, KeyUsage, LimitChoice, Limiter } from "../../limiter.ts";
 import { inOrderOf, type LimitSet } from "../../policy/limit-set.ts";
@@ -49,16 +50,17 @@ export async function usageOfKey(asked: PartList): Promise<KeyUsage> {
   const blocked = fixed ? !fixed.allowed : readings.some(({ isBlocked }) => isBlocked);
   const blockEnds = readings.map(({ blockedUntil }) => blockedUntil);
   const blockEndUs = Math.max(target.fixed ? target.blockedUntil : 0, ...blockEnds);
+  const hasBlockEnd = blocked && Number.isFinite(blockEndUs);
 
-  return {
+  return omitUndefined<KeyUsage>({
     policy: entry.name,
     key,
-    ...(limits.plan !== undefined && { plan: limits.plan }),
+    plan: limits.plan,
     limits: isUnlimited ? [] : inOrderOf(limits, usages),
     blocked,
-    ...(blocked && Number.isFinite(blockEndUs) && { blockedUntil: formatInstant(blockEndUs) }),
+    blockedUntil: hasBlockEnd ? formatInstant(blockEndUs) : undefined,
     source: readings[0]?.source ?? "local",
-  };
+  });
 }
 
 /**

@@ -37,8 +37,8 @@ export class JobReservation {
     this.#hasStarted = true;
   }
 
-  /** Follows a settlement that the work has begun. The extensions stop, and resume if it fails. */
-  followSettlement(result: Promise<unknown>): void {
+  /** Stops the extensions for a settlement that the work has begun. They resume if it fails. */
+  yieldToSettlement(result: Promise<unknown>): void {
     if (this.#settledByWork !== undefined) return;
 
     this.#stopExtending();

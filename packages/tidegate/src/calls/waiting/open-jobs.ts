@@ -24,11 +24,17 @@ export interface Job {
   readonly lost: AbortController;
 }
 
+interface ReservedJob {
+  readonly job: Job;
+  /** Keeps its reservation alive, and settles it at the end. */
+  readonly lease: JobReservation;
+}
+
 export class OpenJobs {
   readonly #context: ReservationContext;
   readonly #queues: WaitQueues;
   /** The jobs that have a reservation, by its id. */
-  readonly #reserved = new Map<string, { readonly job: Job; readonly held: JobReservation }>();
+  readonly #reserved = new Map<string, ReservedJob>();
   /** By the name of a wait queue: how many of its jobs hold permits. */
   readonly #permitHolders = new Map<string, number>();
   /** All jobs, including those that still wait for their turn. */
@@ -63,8 +69,8 @@ export class OpenJobs {
   /** Runs the work of a job under its reservation, and then settles that. */
   async run(job: Job, reservation: Reservation, work: Work<unknown> | undefined) {
     const { waiter, options, lost } = job;
-    const held = new JobReservation(this.#context, reservation, lost);
-    this.#reserved.set(reservation.id, { job, held });
+    const lease = new JobReservation(this.#context, reservation, lost);
+    this.#reserved.set(reservation.id, { job, lease });
 
     // The jobs in its queues may be waiting for its permits. With `retry: false`, it has never been in a wait queue.
     const blocksItsQueues = options.retry !== false && holdsPermits(reservation);
@@ -72,7 +78,7 @@ export class OpenJobs {
     try {
       if (reservation.delayMs > 0) await this.#awaitSlot(job, reservation.delayMs);
       this.throwIfCancelled(job);
-      held.markStarted();
+      lease.markStarted();
       const value = await work?.(reservation, combineSignals(options.signal, lost.signal));
       return { ...reservation, value };
     } finally {
@@ -85,11 +91,11 @@ export class OpenJobs {
     }
   }
 
-  /** Follows any settlement of the limiter, because a job's work may settle its own reservation. */
-  followSettlement(settled: Held, result: Promise<unknown>): void {
+  /** If a job's work is settling the job's own reservation, stops extending that. Other settlements are ignored. */
+  suspendKeepAlive(settled: Held, result: Promise<unknown>): void {
     if (this.#reserved.size === 0) return;
     // The argument has not been validated, so it may be undefined.
-    this.#reserved.get(settled?.id)?.held.followSettlement(result);
+    this.#reserved.get(settled?.id)?.lease.yieldToSettlement(result);
   }
 
   /** Returns how many jobs from this wait queue hold permits of a concurrency limit. */
@@ -116,7 +122,7 @@ export class OpenJobs {
   /** Aborts the work that still runs after the timeout of close(), and ends all reservations. */
   #abortRemaining(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> {
     const ids = [...this.#reserved.keys()];
-    const running = [...this.#reserved.values()].filter(({ held }) => held.hasStarted);
+    const running = [...this.#reserved.values()].filter(({ lease }) => lease.hasStarted);
 
     const reason = "the limiter closed before the job had finished";
     for (const { job } of running) {
@@ -132,7 +138,7 @@ export class OpenJobs {
   #endReservation(id: string): Promise<void> | undefined {
     const reserved = this.#reserved.get(id);
     this.#reserved.delete(id);
-    return reserved?.held.end();
+    return reserved?.lease.end();
   }
 
   /** With `retry: false`: waits for the slot that the job has taken in a leaky bucket. */

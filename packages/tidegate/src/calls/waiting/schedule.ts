@@ -31,9 +31,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import { readDurationUs } from "../reservations/attempt.ts";
+import { readDurationUs } from "../call-duration.ts";
 import { type Job, OpenJobs } from "./open-jobs.ts";
-import { keyOfQueue, queueNameOf } from "./queues/queue-name.ts";
+import { keyOfRequest, queueNameOf } from "./queues/queue-name.ts";
 import { createWaiter } from "./queues/wait-queue.ts";
 import { WaitQueues } from "./queues/wait-queues.ts";
 import { Sleeper } from "./sleeper.ts";
@@ -87,16 +87,17 @@ export class JobScheduler {
   }
 
   /**
-   * Wakes the jobs that wait for a reservation's keys once it is settled, because that may free units or permits.
-   * @param result of a settlement that has just begun. Use the returned promise in its place.
+   * Call it for each settlement of the limiter, as soon as that has begun. It may be that of a running job, and it may
+   * free units or permits for the jobs that wait.
+   * @returns the promise to use in place of `result`.
    */
   followSettlement<Result>(held: Held, result: Promise<Result>): Promise<Result> {
     const { jobs, queues } = this.#context;
-    jobs.followSettlement(held, result);
+    jobs.suspendKeepAlive(held, result);
     if (queues.size === 0) return result;
 
     return result.then((value) => {
-      queues.wake(readQueueNames(requestsOf(held)).map(keyOfQueue));
+      queues.wake(toRequestList(requestsOf(held)).map(keyOfRequest));
       return value;
     });
   }
@@ -112,7 +113,7 @@ export class JobScheduler {
   }
 
   #createJob(requests: Requests, options: ScheduleOptions): Job {
-    const queueNames = readQueueNames(requests);
+    const queueNames = validateAndNameQueues(requests);
     const maxWaitUs = readMaxWaitUs(options);
     const nowUs = this.#context.clock.now();
     const waiter = createWaiter({
@@ -143,7 +144,7 @@ function validateArguments(work: unknown, options: ScheduleOptions): void {
 }
 
 /** Validates requests, and returns the name of each one's wait queue. */
-function readQueueNames(requests: Requests): string[] {
+function validateAndNameQueues(requests: Requests): string[] {
   const names: string[] = [];
   const add = (request: CheckRequest) => {
     validateRequest(request);

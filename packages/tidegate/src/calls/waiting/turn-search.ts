@@ -6,29 +6,26 @@
 //   3. Join the queue of the key that has denied the job, and sleep. A settlement in this limiter wakes it early.
 
 import { findDeniedIndex } from "../../decisions/combine.ts";
-import { createBlocked, type Decision } from "../../decisions/decision.ts";
+import type { Decision } from "../../decisions/decision.ts";
 import type { CheckRequest, Limiter, Requests } from "../../limiter.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import { countedKey } from "../../policy/counted-key.ts";
 import {
   createGivenUpHint,
   MAX_KEEP_MS,
   type ReserveHints,
   type WaiterHint,
 } from "../../policy/hints.ts";
-import { toRequestList } from "../../policy/request.ts";
 import type { Reservations } from "../reservations/reservations.ts";
 import { startHeartbeat } from "./heartbeat.ts";
 import { keepsWaiting } from "./keeps-waiting.ts";
 import { type Job, wakeOnAbort } from "./open-jobs.ts";
 import type { Reply } from "./queues/calls-in-flight.ts";
-import { timeLeftMs } from "./queues/wait-queue.ts";
+import { timeLeftMs, type Waiter } from "./queues/wait-queue.ts";
 import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
+import { copyDenial, createOverloadDenial } from "./unasked-denials.ts";
 
 /** The maximum number of waiting jobs in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;
-/** When a job that is denied for that reason should try again. */
-const OVERLOAD_RETRY_MS = 1_000;
 
 /** The longest pause under a leaky bucket. Its rate may be raised elsewhere, as in the service. */
 const MAX_PACED_PAUSE_MS = 1_000;
@@ -94,12 +91,8 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
 
     // The answer also has numbers from which the queue plans its calls. The caller must not see those.
     const { room, restMs, stepUnits, stepUs, ...decision } = reply.answer;
-    if (decision.allowed) {
-      waiter.queue?.recordReply(waiter, reply);
-      return decision;
-    }
     if (!keepsWaiting(decision, hint)) {
-      waiter.queue?.outlook.shareDenial(waiter, decision, reply.askedUs);
+      passOnLastReply(waiter, reply, decision);
       return decision;
     }
 
@@ -107,6 +100,15 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
     const { queueName, sleepMs } = requeue(context, job, history, deniedCall);
     await waiter.sleeper.sleep(timer, sleepMs);
     history.recordSleep(queueName, reply.answeredUs);
+  }
+}
+
+/** Lets the jobs behind a waiter use the reply that has ended its wait: for their timing, or as their own denial. */
+function passOnLastReply(waiter: Waiter, reply: Reply, decision: Decision): void {
+  if (decision.allowed) {
+    waiter.queue?.recordReply(waiter, reply);
+  } else {
+    waiter.queue?.outlook.shareDenial(waiter, decision, reply.askedUs);
   }
 }
 
@@ -202,31 +204,4 @@ function findDenyingAlgorithm({ calls }: TurnContext, request: CheckRequest, den
     // A client of the service may not have the policy yet.
     return undefined;
   }
-}
-
-function createOverloadDenial(requests: Requests): Decision {
-  const { policy = "", key } = toRequestList(requests)[0]!;
-  return {
-    ...createBlocked(policy, countedKey(key), {
-      retryMs: OVERLOAD_RETRY_MS,
-      leftMs: OVERLOAD_RETRY_MS,
-    }),
-    limitName: "schedule",
-    source: "overload",
-  };
-}
-
-/** Copies only the numbers of another job's denial. Its id, its requests and its crossed thresholds are its own. */
-function copyDenial(denial: Decision, retryAfterMs: number): Decision {
-  const { policy, key, limitName, limit, remaining, resetAfterMs, source } = denial;
-  return {
-    ...createBlocked(policy, key, { retryMs: 0, leftMs: 0 }),
-    limitName,
-    limit,
-    remaining,
-    retryAfterMs,
-    resetAfterMs,
-    source,
-    ...(denial.onlyHeld && { onlyHeld: true }),
-  };
 }

@@ -5,8 +5,9 @@
 //
 //   chat:user-42\n["pro","tokens"]
 
-import { stringifyLimits } from "../../../policy/plans.ts";
+import { countedKey } from "../../../policy/counted-key.ts";
 import { type CheckRequest, validateKey } from "../../../policy/request.ts";
+import { stringifyLimits } from "../../../policy/request-limits.ts";
 
 export function queueNameOf(request: CheckRequest): string {
   const { policy = "", key, plan, limits } = request;
@@ -18,6 +19,11 @@ export function queueNameOf(request: CheckRequest): string {
 /** Returns the "policy:key" of a queue. A key may contain line breaks, but the JSON after it has none. */
 export function keyOfQueue(name: string): string {
   return name.slice(0, name.lastIndexOf("\n"));
+}
+
+/** Returns the same for the queues of a valid request. */
+export function keyOfRequest({ policy = "", key }: CheckRequest): string {
+  return `${policy}:${countedKey(key)}`;
 }
 
 /** Returns the sorted names of the units that a request takes. A cost that is a plain number names none. */

@@ -1,0 +1,11 @@
+// In a public result, a field without a value is absent. It is never present with the value undefined.
+
+type WithUndefined<Result> = {
+  [Name in keyof Result]: undefined extends Result[Name] ? Result[Name] | undefined : Result[Name];
+};
+
+/** Returns a result without those of its optional fields that are undefined. The others keep their order. */
+export function omitUndefined<Result extends object>(fields: WithUndefined<Result>): Result {
+  const present = Object.entries(fields).filter(([_name, value]) => value !== undefined);
+  return Object.fromEntries(present) as Result;
+}
