@@ -1,6 +1,6 @@
 // "tidegate/fastify": a plugin and a hook for Fastify.
 
-import type { FastifyInstance, FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 import type { Decision } from "../decisions/decision.ts";
 import { TidegateError } from "../errors.ts";
 import { validateWord } from "../options/options.ts";
@@ -8,13 +8,13 @@ import { hasField } from "../platform/untyped.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { Guard } from "./core/guard.ts";
 import { followResult } from "./core/guard-result.ts";
-import { reportOnce, type Warn } from "./core/misuse.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options/options.ts";
 import type { RefundWhen } from "./core/options/refund-when.ts";
 import { createRoutes, type Defaults, type RouteOverride } from "./core/options/route-options.ts";
 import { type ShortForm, toLongForm } from "./core/options/short-form.ts";
 import { denialAnswer } from "./core/response/denial-page.ts";
 import { FASTIFY } from "./fastify-framework.ts";
+import { addAfterRouteHooks, createConfigReader, type Hook } from "./fastify-hooks.ts";
 
 export type { KeyFunction } from "./core/options/options.ts";
 export type { Defaults, RouteOverride } from "./core/options/route-options.ts";
@@ -32,7 +32,6 @@ declare module "fastify" {
 }
 
 type Done = (error?: Error) => void;
-type Hook = (request: FastifyRequest, reply: FastifyReply, done: Done) => void;
 
 /** Options of `rateLimitHook()`, and of a route. */
 export interface RateLimitOptions<Name extends string = string>
@@ -168,99 +167,6 @@ function rejectUseAsHook(app: object): void {
     "The rate limit plugin is no hook. To limit only some routes, register it inside the plugin that adds them, " +
     "or give those routes a rateLimitHook().";
   throw new TidegateError("INVALID_OPTION", message, { field: "rateLimit" });
-}
-
-/**
- * Fastify runs the hooks of an instance before those of a route, so they cannot see the user whom a route
- * authenticates. This appends `limitHook` to the hooks of each route instead.
- *
- * That misses unknown paths, which have no route, and the routes that were added before the plugin had loaded. For
- * their requests, a hook of the instance is the fallback.
- */
-function addAfterRouteHooks(
-  app: FastifyInstance,
-  {
-    phase,
-    limitHook,
-    warn,
-  }: { phase: "preValidation" | "preHandler"; limitHook: Hook; warn: Warn },
-): void {
-  // After reply.callNotFound(), Fastify runs the "preHandler" hooks of the instance again.
-  const limitOnce = oncePerRequest(limitHook);
-  const wasAppendedTo = appendToLaterRoutes(app, phase, limitOnce);
-
-  const configOf = createConfigReader();
-  const fallback: Hook = (request, reply, done) => {
-    const config = configOf(request);
-    if (wasAppendedTo(config)) {
-      done();
-      return;
-    }
-
-    const isLimitedRoute = !request.is404 && config?.tidegate !== false;
-    if (isLimitedRoute) {
-      const message =
-        `The route ${config?.url} was added before the rate limit plugin had loaded. Its own ${phase} hooks run ` +
-        "after the limit, which therefore cannot see a user whom they authenticate. Write " +
-        "await app.register(...) before you add routes.";
-      reportOnce(warn, "TIDEGATE_ROUTE_BEFORE_PLUGIN", message);
-    }
-    limitOnce(request, reply, done);
-  };
-  app.addHook(phase as "preHandler", fallback);
-}
-
-/** Returns a hook that does nothing if it has seen the request before. */
-function oncePerRequest(hook: Hook): Hook {
-  const wasSeen = Symbol("this plugin has seen the request");
-  return (request, reply, done) => {
-    if (wasSeen in request) {
-      done();
-      return;
-    }
-    Reflect.set(request, wasSeen, true);
-    hook(request, reply, done);
-  };
-}
-
-/** Appends a hook to each route that is added from now on. Returns a test whether a route has received it. */
-function appendToLaterRoutes(
-  app: FastifyInstance,
-  phase: "preValidation" | "preHandler",
-  hook: Hook,
-): (config: RouteConfig | undefined) => boolean {
-  const hasHook = Symbol("the route has the hook of this plugin");
-  app.addHook("onRoute", (route) => {
-    // Routes may share their list of hooks and their config, so both are copied.
-    const hooks = [route[phase] ?? [], hook].flat();
-    Object.assign(route, { [phase]: hooks, config: { ...route.config, [hasHook]: true } });
-  });
-  return (config) => hasField(config, hasHook);
-}
-
-type RouteConfig = FastifyRequest["routeOptions"]["config"];
-
-/**
- * Creates a fast form of `request.routeOptions.config`, whose getter takes a tenth of the middleware's time. The first
- * request shows under which symbol Fastify keeps the route. If no symbol matches, the getter is used.
- */
-function createConfigReader(): (request: FastifyRequest) => RouteConfig | undefined {
-  let routeSymbol: symbol | undefined;
-
-  return (request) => {
-    const internals = request as unknown as Record<symbol, { config: RouteConfig } | undefined>;
-    if (routeSymbol !== undefined) {
-      const route = internals[routeSymbol] ?? request.routeOptions;
-      return route.config;
-    }
-
-    const { config } = request.routeOptions;
-    if (config) {
-      const symbols = Object.getOwnPropertySymbols(request);
-      routeSymbol = symbols.find((symbol) => internals[symbol]?.config === config);
-    }
-    return config;
-  };
 }
 
 function deny(request: FastifyRequest, reply: FastifyReply, decision: Decision): void {

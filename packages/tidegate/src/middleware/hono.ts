@@ -48,7 +48,7 @@ const HONO: Framework<Context, WebExchange> = {
   fingerprint: (c) => fingerprintOf(c.req.raw),
 };
 
-/** The option `ip` for each request in progress, so that `clientIp(c)` can call it. */
+/** The option `ip` by request. A key function calls `clientIp(c)` with only the context, which must lead to it. */
 const ipFunctions = sharedByCopies("honoAddresses", () => new WeakMap<Context, () => unknown>());
 
 /**
@@ -74,17 +74,12 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       } else if (result === "gone") {
         c.res = new Response(null, { status: CLIENT_GONE });
       } else {
-        const answer = await onDenied?.(c, result, next);
-        // If `onDenied` has called `next()`, the handler has already set the response.
-        if (!c.finalized) c.res = answer ?? createDenial(c, result);
+        setDenial(c, result, await onDenied?.(c, result, next));
       }
 
-      const response = await exchange.endAfter(withHeaders(c.res, headersOf(c)));
-      replaceResponse(c, response);
+      replaceResponse(c, await exchange.endAfter(withHeaders(c.res, headersOf(c))));
     } catch (error) {
-      exchange.end({ status: 500, sent: true });
-      // The response of app.onError gets our headers too.
-      for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
+      endWithError(c, exchange);
       throw error;
     }
   };
@@ -101,10 +96,22 @@ export function limitRequests(options: ShortForm<RateLimitOptions>): MiddlewareH
   return rateLimit(toLongForm(options, HONO.extraOptions));
 }
 
+/** @param custom the result of the application's `onDenied`. */
+function setDenial(c: Context, decision: Decision, custom: Awaited<ReturnType<MiddlewareHandler>>) {
+  // If `onDenied` has called `next()`, the handler has already set the response.
+  if (!c.finalized) c.res = custom ?? createDenial(c, decision);
+}
+
 function createDenial(c: Context, decision: Decision): Response {
   const denial = denialResponse(c.req.raw, decision);
   // newResponse() keeps the headers of earlier middlewares.
   return c.newResponse(denial.body, denial);
+}
+
+/** Releases the request's permit, and leaves our headers for the response that app.onError will create. */
+function endWithError(c: Context, exchange: WebExchange): void {
+  exchange.end({ status: 500, sent: true });
+  for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
 }
 
 function replaceResponse(c: Context, response: Response): void {

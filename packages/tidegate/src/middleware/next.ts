@@ -29,16 +29,16 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
     try {
       const response = await handler(request, ...rest);
       // The exchange is watched if a concurrency permit or a refund waits for the end of the response.
-      if (exchange.isWatched && passesRequestOn(response)) {
-        throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
-      }
+      if (exchange.isWatched) rejectProxy(response);
       return response;
     } catch (error) {
+      // This releases the permit, also after the error of rejectProxy().
       exchange.end({ status: statusOfThrown(error), sent: true });
       throw error;
     }
   }, options);
 
+  // limitHandler() has validated the options by now, so a misspelt one gets its own error instead of this one.
   const canIdentifyCaller = options.key || options.ip || options.trustProxy;
   if (!canIdentifyCaller) {
     throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
@@ -59,6 +59,12 @@ export function limitRequests<Input extends Request, Rest extends unknown[]>(
 ): (request: Input, ...rest: Rest) => Promise<Response> {
   requireFunction("handler", handler);
   return withRateLimit(handler, toLongForm(options, WEB.extraOptions));
+}
+
+function rejectProxy(response: Response | undefined): void {
+  if (passesRequestOn(response)) {
+    throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
+  }
 }
 
 /** Whether a proxy has returned nothing, NextResponse.next() or NextResponse.rewrite(). */

@@ -1,20 +1,21 @@
-// The second half of a middleware's work. guard.ts has turned a request into "questions", one for each policy: may this
-// key spend this cost? A Decider asks the limiter, waits if the policy has a queue, and publishes the decision with its
+// The second half of a middleware's work. guard.ts has turned a request into "charges": a key and a cost for each
+// policy. A Decider checks them with the limiter, waits if a policy has a queue, and publishes the decision with its
 // headers. It also records the decision in the request's "visit", which all middlewares on the request's path share.
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { HintedLimiter, Limiter, PolicyDescription } from "../../limiter.ts";
 import { proxyDeniedMessage } from "../../options/trusted-proxies.ts";
-import { SHORT_QUEUE } from "../../policy/hints.ts";
+import { type QueueHints, SHORT_QUEUE } from "../../policy/hints.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
+import { type Charge, createChargeOrDefaultPlan, requestsOf } from "./charge.ts";
+import type { Exchange } from "./exchange.ts";
 import type { Framework } from "./framework.ts";
 import type { GuardResult } from "./guard-result.ts";
 import { reportOnce } from "./misuse.ts";
 import type { AnyOptions, MiddlewareSettings } from "./options/options.ts";
 import { entryFor } from "./options/per-policy.ts";
 import { wantsRefund } from "./options/refund-when.ts";
-import { createQuestionOrDefaultPlan, type Question, requestsOf } from "./question.ts";
 import { reserveUntilOver } from "./reserve-until-over.ts";
 import { combineDescriptions, combineHeaders } from "./response/combined-headers.ts";
 import { formatHeaders } from "./response/middleware-headers.ts";
@@ -25,6 +26,8 @@ import { addCheck, type Visit, visitOf } from "./visit.ts";
  * some clients never wait for a response, and without the middleware their requests would be handled.
  */
 const SLOW_CHECK_US = 50_000;
+
+const NO_HINTS: QueueHints = {};
 
 export class Decider<Request extends object, Response> {
   readonly #framework: Framework<Request, Response>;
@@ -44,87 +47,84 @@ export class Decider<Request extends object, Response> {
     this.#settings = settings;
   }
 
-  /** Decides the questions of one request as a whole. The result is "gone" if the client has left in the meantime. */
-  async ask(
+  /** Decides the charges of one request as a whole. The result is "gone" if the client has left in the meantime. */
+  async decide(
     request: Request,
     response: Response,
-    questions: readonly Question[],
+    charges: readonly Charge[],
   ): Promise<GuardResult> {
     const framework = this.#framework;
 
     const askedAtUs = this.#clock.steady();
-    const decision = await this.#checkOrReserve(request, response, questions);
+    const decision = await this.#checkOrReserve(request, response, charges);
     if (decision === "gone") return "gone";
 
     // With a backlog, as of the messages on a socket, a long wait is normal.
     const wasSlow = !framework.hasBacklog && this.#clock.steady() - askedAtUs > SLOW_CHECK_US;
     if (wasSlow && framework.exchange(request, response).abandoned()) return "gone";
 
-    const currentQuestions = this.#withCurrentLimits(questions);
-    if (isServiceClient(this.#limiter) && hasPendingDelay(decision)) {
+    // A client of the service receives a key's override only with the decision, so it must look up the limits again.
+    const isRemote = isServiceClient(this.#limiter);
+    const current = isRemote ? this.#withCurrentLimits(charges) : charges;
+    if (isRemote && hasPendingDelay(decision)) {
       const exchange = framework.exchange(request, response);
-      await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
+      await sleep(decision.delayMs);
       if (exchange.abandoned()) return "gone";
     }
 
-    const descriptions = currentQuestions.map(({ description }) => description);
-    const description = combineDescriptions(descriptions, decision);
-    return this.#publish(
-      request,
-      response,
-      visitOf(request)!,
-      currentQuestions,
-      description,
-      decision,
-    );
+    return this.#publish(request, response, visitOf(request)!, current, decision);
   }
 
-  /** Like `ask`, but without a promise if the limiter can decide in memory. It ignores the option `refundWhen`. */
-  askOne(
+  /** Like `decide`, but without a promise if the limiter can decide in memory. It ignores the option `refundWhen`. */
+  decideOne(
     request: Request,
     response: Response,
-    question: Question,
+    charge: Charge,
     visit: Visit,
   ): GuardResult | Promise<GuardResult> {
-    const decision = question.isPlain ? this.#limiter.checkNow(question.request) : undefined;
-    if (decision === undefined) return this.ask(request, response, [question]);
-    return this.#publish(request, response, visit, [question], question.description, decision);
+    const decision = charge.needsReservation ? undefined : this.#limiter.checkNow(charge.request);
+    if (decision === undefined) return this.decide(request, response, [charge]);
+    return this.#publish(request, response, visit, [charge], decision);
   }
 
   /** Makes a plain check, unless the request may wait in a queue, hold a concurrency permit or be refunded. */
   #checkOrReserve(
     request: Request,
     response: Response,
-    questions: readonly Question[],
+    charges: readonly Charge[],
   ): Promise<Decision | "gone"> {
     const limiter = this.#limiter;
-    const hints = this.#framework.hasBacklog ? {} : SHORT_QUEUE;
-    // For each question, the application's `refundWhen`, unless there is nothing to refund.
-    const refundTests = questions.map(({ request: { policy, cost } }) =>
-      cost === 0 ? undefined : entryFor(this.#refundWhen, policy),
-    );
-    const mayRefund = refundTests.some(Boolean);
+    const hints = this.#framework.hasBacklog ? NO_HINTS : SHORT_QUEUE;
+    const refundTests = this.#refundWhen ? findRefundTests(this.#refundWhen, charges) : undefined;
 
-    if (!mayRefund && questions.every(({ isPlain }) => isPlain)) {
-      return (limiter as HintedLimiter).check(requestsOf(questions), undefined, hints);
+    if (refundTests === undefined && !charges.some(needsReservation)) {
+      return (limiter as HintedLimiter).check(requestsOf(charges), undefined, hints);
     }
 
     // The exchange signals the end of the response, which also ends the reservation.
     const exchange = this.#framework.exchange(request, response);
-    if (!mayRefund) return reserveUntilOver(limiter, questions, exchange, hints);
+    if (refundTests === undefined) return reserveUntilOver(limiter, charges, exchange, hints);
 
+    const findRefunds = this.#createRefundFinder(refundTests, request, response, exchange);
+    return reserveUntilOver(limiter, charges, exchange, { ...hints, findRefunds });
+  }
+
+  /** Returns a function that runs the application's tests when the response is over, with a result for each. */
+  #createRefundFinder(
+    tests: readonly unknown[],
+    request: Request,
+    response: Response,
+    exchange: Exchange,
+  ): () => boolean[] {
     const isRefunded = (test: unknown) =>
       typeof test === "function" &&
       wantsRefund(() => test(request, exchange.outcome ?? response), this.#settings.warn);
-    const findRefunds = () => refundTests.map(isRefunded);
-    return reserveUntilOver(limiter, questions, exchange, { ...hints, findRefunds });
+    return () => tests.map(isRefunded);
   }
 
-  /** A client of the service receives a key's override only with the decision, so it must look up the limits again. */
-  #withCurrentLimits(questions: readonly Question[]): readonly Question[] {
-    if (!isServiceClient(this.#limiter)) return questions;
-    return questions.map(({ request }) =>
-      createQuestionOrDefaultPlan(this.#limiter, request, this.#settings.warn),
+  #withCurrentLimits(charges: readonly Charge[]): readonly Charge[] {
+    return charges.map(({ request }) =>
+      createChargeOrDefaultPlan(this.#limiter, request, this.#settings.warn),
     );
   }
 
@@ -136,12 +136,11 @@ export class Decider<Request extends object, Response> {
     request: Request,
     response: Response,
     visit: Visit,
-    questions: readonly Question[],
-    description: PolicyDescription,
+    charges: readonly Charge[],
     decision: Decision,
   ): GuardResult {
-    const headers = formatHeaders(this.#settings, description, decision);
-    addCheck(visit, { limiter: this.#limiter, questions, decision, headers }, this.#settings.warn);
+    const headers = formatHeaders(this.#settings, describeAll(charges, decision), decision);
+    addCheck(visit, { limiter: this.#limiter, charges, decision, headers }, this.#settings.warn);
     this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
     if (decision.allowed) return "proceed";
 
@@ -153,6 +152,30 @@ export class Decider<Request extends object, Response> {
 /** Whether the limiter asks the Tidegate service over the network, instead of running in this process. */
 export function isServiceClient(limiter: Limiter): boolean {
   return limiter.connecting !== undefined;
+}
+
+function needsReservation(charge: Charge): boolean {
+  return charge.needsReservation;
+}
+
+/** Returns the application's `refundWhen` for each charge that has a cost; undefined if no charge can be refunded. */
+function findRefundTests(refundWhen: unknown, charges: readonly Charge[]): unknown[] | undefined {
+  const tests = charges.map(({ request: { policy, cost } }) =>
+    cost === 0 ? undefined : entryFor(refundWhen, policy),
+  );
+  return tests.some(Boolean) ? tests : undefined;
+}
+
+/** Returns the limits for the headers. The usual single charge allocates nothing. */
+function describeAll(charges: readonly Charge[], decision: Decision): PolicyDescription {
+  if (charges.length === 1) return charges[0]!.description;
+
+  const descriptions = charges.map(({ description }) => description);
+  return combineDescriptions(descriptions, decision);
+}
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => systemTimer.after(ms, resolve));
 }
 
 /**

@@ -1,6 +1,6 @@
 // The part of a middleware that is the same in every framework. For each incoming request, a Guard evaluates the
-// application's options into one "question" for each policy: a key, a cost and the limits that apply. Its Decider then
-// puts the questions to the limiter and sets the headers. Answering a denied request is left to each framework's file.
+// application's options into one "charge" for each policy: a key, a cost and the limits that apply. Its Decider then
+// checks the charges with the limiter and sets the headers. Each framework's file answers a denied request.
 //
 // Any option may be an async function, so the general path awaits them all. Most middlewares have only one fixed policy
 // and a synchronous key, and those take a fast path without promises.
@@ -8,21 +8,14 @@
 import { TidegateError } from "../../errors.ts";
 import type { Cost } from "../../limiter.ts";
 import { validateCost } from "../../policy/request.ts";
+import { chargeFromOptions, createCharge, validateKey } from "./charge.ts";
 import { watchCreation } from "./created-per-request.ts";
 import { Decider, isServiceClient } from "./decider.ts";
 import type { Framework } from "./framework.ts";
 import { type GuardResult, toError } from "./guard-result.ts";
-import {
-  type AnyOptions,
-  type ByRequest,
-  type KeyFunction,
-  type MiddlewareSettings,
-  policyList,
-  validatePolicy,
-  validateSettings,
-} from "./options/options.ts";
+import type { AnyOptions, ByRequest, KeyFunction, MiddlewareSettings } from "./options/options.ts";
 import { distinguishesPolicies, rejectSharedOptions, valueFor } from "./options/per-policy.ts";
-import { createQuestion, questionFromOptions, validateKey } from "./question.ts";
+import { policyList, validatePolicy, validateSettings } from "./options/settings.ts";
 import { beginVisit } from "./visit.ts";
 
 type MaybePromise<Value> = Value | Promise<Value>;
@@ -92,11 +85,11 @@ export class Guard<Request extends object, Response> {
     const key = keyOf(request);
     const cost = typeof key === "string" ? evaluateCost(costOption, request) : undefined;
     if (typeof key !== "string" || typeof cost !== "number") {
-      return this.#askWhenResolved(request, response, [policy], [key], cost);
+      return this.#decideWhenResolved(request, response, [policy], [key], cost);
     }
 
-    const question = createQuestion(this.#options.limiter, { policy, key: validateKey(key), cost });
-    return this.#decider.askOne(request, response, question, visit);
+    const charge = createCharge(this.#options.limiter, { policy, key: validateKey(key), cost });
+    return this.#decider.decideOne(request, response, charge, visit);
   }
 
   async #takeGeneralPath(request: Request, response: Response): Promise<GuardResult> {
@@ -114,7 +107,7 @@ export class Guard<Request extends object, Response> {
 
     const { clientIp } = this.#framework;
     const keys = policies.map((name) => valueFor<unknown, Request>(key, request, name, clientIp));
-    return this.#askWhenResolved(request, response, policies, keys);
+    return this.#decideWhenResolved(request, response, policies, keys);
   }
 
   /**
@@ -122,7 +115,7 @@ export class Guard<Request extends object, Response> {
    * @param pendingKeys the result of the key function for each policy, which may be a promise.
    * @param pendingCost set if the fast path has evaluated the cost already, so that its function runs only once.
    */
-  async #askWhenResolved(
+  async #decideWhenResolved(
     request: Request,
     response: Response,
     policies: readonly string[],
@@ -134,10 +127,10 @@ export class Guard<Request extends object, Response> {
     const keys = givenKeys.map(validateKey);
 
     const { warn } = this.#settings;
-    const questions = policies.map((policy, index) =>
-      questionFromOptions(request, { policy, key: keys[index]!, cost }, this.#options, warn),
+    const charges = policies.map((policy, index) =>
+      chargeFromOptions(request, { policy, key: keys[index]!, cost }, this.#options, warn),
     );
-    return this.#decider.ask(request, response, await Promise.all(questions));
+    return this.#decider.decide(request, response, await Promise.all(charges));
   }
 
   async #fail(request: Request, response: Response, error: unknown): Promise<GuardResult> {
@@ -149,14 +142,14 @@ export class Guard<Request extends object, Response> {
   }
 }
 
-/** Returns the options for the fast path, or undefined if any other option affects the question or its answer. */
+/** Returns the options for the fast path, or undefined if any other option affects the charge or its refund. */
 function findFastPath<Request>(
   options: AnyOptions<Request>,
   clientIp: KeyFunction<Request>,
 ): FastPathOptions<Request> | undefined {
   const { limiter, policy, key, cost, skip, refundWhen, plan, limits } = options;
-  if (typeof policy !== "string" || distinguishesPolicies(key) || distinguishesPolicies(cost))
-    return undefined;
+  if (typeof policy !== "string") return undefined;
+  if (distinguishesPolicies(key) || distinguishesPolicies(cost)) return undefined;
   if (skip || refundWhen || plan || limits || isServiceClient(limiter)) return undefined;
   return { policy, keyOf: key ?? clientIp, cost: cost ?? 1 } as FastPathOptions<Request>;
 }

@@ -1,27 +1,28 @@
 // Decides a request for which a plain check is not enough: it may have to wait in a queue, hold a concurrency permit
 // while it runs, or be refunded afterwards. Such a request keeps a reservation until its response is over.
 
+import { holdsNothing, holdsPermits } from "../../calls/reservations/holdings.ts";
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { QueueHints } from "../../policy/hints.ts";
+import { type Charge, requestsOf } from "./charge.ts";
 import type { Exchange } from "./exchange.ts";
-import { type Question, requestsOf } from "./question.ts";
 
 interface ReserveOptions extends QueueHints {
-  /** Called when the response is over. Returns for each question whether its units are refunded. */
+  /** Called when the response is over. Returns for each charge whether its units are refunded. */
   readonly findRefunds?: () => boolean[];
 }
 
 /**
  * Resolves with a denial, or as soon as the request may proceed: after its delay, and with its permits.
- * @param questions one for each policy of the request.
+ * @param charges one for each policy of the request.
  * @param exchange reports the end of the response, or a disconnect.
  * @returns "gone" if the client disconnected while it waited.
  */
 export function reserveUntilOver(
   limiter: Limiter,
-  questions: readonly Question[],
+  charges: readonly Charge[],
   exchange: Exchange,
   { findRefunds, maxQueueMs }: ReserveOptions,
 ): Promise<Decision | "gone"> {
@@ -42,7 +43,7 @@ export function reserveUntilOver(
     const { signal } = disconnect;
     const onError = (error: unknown) => (error === signal.reason ? resolve("gone") : reject(error));
     const options = { signal, maxQueueMs };
-    scheduleSoon(limiter, requestsOf(questions), proceedAndHold, options).then(resolve, onError);
+    scheduleSoon(limiter, requestsOf(charges), proceedAndHold, options).then(resolve, onError);
   });
   return decided.finally(stopWatching);
 }
@@ -55,9 +56,10 @@ function settleWhenOver(
   findRefunds: ReserveOptions["findRefunds"],
 ): Promise<void> | undefined {
   // For example, the key is unlimited, or the store is down and the policy fails open.
-  const holdsNothing = reservation.ttlMs === 0;
+  if (holdsNothing(reservation)) return undefined;
+
   const dependsOnEnd = findRefunds !== undefined || holdsPermits(reservation);
-  if (holdsNothing || !dependsOnEnd) return undefined;
+  if (!dependsOnEnd) return undefined;
 
   return new Promise((resolve) => {
     exchange.onceOver(() => resolve(settle(limiter, reservation, findRefunds)));
@@ -78,8 +80,4 @@ async function settle(
 
   // The response is over, so an error has nowhere to go. The units then stay charged.
   await limiter.settle(reservation, actualCost).catch(() => undefined);
-}
-
-function holdsPermits({ permitTtlMs }: Reservation): boolean {
-  return permitTtlMs > 0;
 }

@@ -4,9 +4,9 @@
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import { sharedSymbol } from "../../platform/shared-by-copies.ts";
+import type { Charge } from "./charge.ts";
 import { reportCountedTwice, type Warn } from "./misuse.ts";
 import type { MiddlewareSettings } from "./options/options.ts";
-import type { Question } from "./question.ts";
 import { combineHeaders, type DecisionHeaders } from "./response/combined-headers.ts";
 
 export interface Visit {
@@ -22,7 +22,7 @@ export interface Visit {
 interface MiddlewareCheck extends DecisionHeaders {
   readonly limiter: Limiter;
   /** The key and the cost for each of its policies. */
-  readonly questions: readonly Question[];
+  readonly charges: readonly Charge[];
 }
 
 // The visit is a property of the request, because a WeakMap with an entry per request burdens the garbage collector.
@@ -77,12 +77,12 @@ function findPolicyChargedTwice(
 ): string | undefined {
   if (first.limiter !== second.limiter) return undefined;
 
-  const repeated = chargesOf(first).find(({ policy, key }) =>
-    chargesOf(second).some((charge) => charge.policy === policy && charge.key === key),
+  const repeated = paidRequestsOf(first).find(({ policy, key }) =>
+    paidRequestsOf(second).some((other) => other.policy === policy && other.key === key),
   );
   return repeated?.policy;
 }
 
-function chargesOf({ questions }: MiddlewareCheck): Question["request"][] {
-  return questions.map(({ request }) => request).filter(({ cost }) => cost !== 0);
+function paidRequestsOf({ charges }: MiddlewareCheck): Charge["request"][] {
+  return charges.map(({ request }) => request).filter(({ cost }) => cost !== 0);
 }

@@ -3,7 +3,7 @@
 
 import { optionError } from "../../../options/options.ts";
 import { memoize } from "../../../platform/memoize.ts";
-import { isSameForAllPolicies, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
+import { namesNoPolicy, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -11,6 +11,9 @@ export type RouteOverride<Options> = Partial<Options> | false;
 /** Defaults for all routes. Without `policy`, only routes that name one are limited. */
 export type Defaults<Options extends { readonly policy: unknown }> = Omit<Options, "policy"> &
   Partial<Pick<Options, "policy">>;
+
+/** The options that this file reads. It passes all others on. */
+type AnyRouteOptions = PerPolicyOptions & { readonly policy?: unknown };
 
 /**
  * Returns a function that finds the middleware of a route by its override; undefined if the route is not limited.
@@ -20,20 +23,14 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
 ): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
-  const createWithOverride = (override: object) => {
-    const options = { ...inheritedDefaults(defaults, override), ...override };
-    return create(options as unknown as Options);
-  };
-  const findOrCreate = memoize(createWithOverride);
-
-  // Without a default policy, this middleware is never used. It is created anyway, to check the defaults at start.
-  const noPolicies = () => [];
-  const defaultMiddleware = createWithOverride({ policy: defaults.policy ?? noPolicies });
+  // The types cannot show that the result has a policy. create() checks that, with everything else.
+  const createMiddleware = (override: AnyRouteOptions) =>
+    create({ ...inheritDefaults(defaults, override), ...override } as Options);
+  const findOrCreate = memoize(createMiddleware);
+  const defaultMiddleware = createDefault(defaults, createMiddleware);
 
   return (override) => {
-    if (override === undefined) {
-      return defaults.policy === undefined ? undefined : defaultMiddleware;
-    }
+    if (override === undefined) return defaultMiddleware;
     if (override === false) return undefined;
 
     if (typeof override !== "object" || override === null) {
@@ -63,24 +60,36 @@ export function createNamedRoutes<Options extends { readonly policy: unknown }, 
   return (name) => middlewareFor(overrideByName.get(name));
 }
 
+/** Returns the middleware of the routes without an override. They are not limited if there is no default policy. */
+function createDefault<Middleware>(
+  { policy }: AnyRouteOptions,
+  createMiddleware: (override: AnyRouteOptions) => Middleware,
+): Middleware | undefined {
+  // Mistakes in the other defaults must show at start even then. An empty list of policies lets create() check them.
+  const middleware = createMiddleware({ policy: policy ?? (() => []) });
+  return policy === undefined ? undefined : middleware;
+}
+
 /**
- * Returns the defaults that apply to a route. If the route replaces the default policy, options that were written for
- * that policy are dropped: a customer's generous `limits` for "api" must not loosen "login". The `key` is kept, because
- * the caller is still the same.
+ * Returns the defaults that apply to a route. A default that names no policy was written for the default policy, so a
+ * route with another policy does not inherit it: a customer's generous `limits` for "api" must not loosen "login". The
+ * `key` is the exception, because the caller is still the same.
  */
-function inheritedDefaults(
-  defaults: PerPolicyOptions & { readonly policy?: unknown },
-  { policy = defaults.policy }: { policy?: unknown },
-): object {
-  const routePolicies = [policy].flat();
-  const keepsDefaultPolicy = [defaults.policy].flat().some((name) => routePolicies.includes(name));
-  if (defaults.policy === undefined || keepsDefaultPolicy) return defaults;
+function inheritDefaults(defaults: AnyRouteOptions, override: AnyRouteOptions): AnyRouteOptions {
+  if (!replacesDefaultPolicy(defaults, override)) return defaults;
 
   const inherited = { ...defaults };
   for (const field of PER_POLICY) {
-    if (field !== "key" && isSameForAllPolicies(field, inherited[field])) {
-      inherited[field] = undefined;
-    }
+    const isForDefaultPolicy = field !== "key" && namesNoPolicy(field, defaults[field]);
+    if (isForDefaultPolicy) inherited[field] = undefined;
   }
   return inherited;
+}
+
+/** Either side may have a list of policies. The default is replaced if the route keeps none of them. */
+function replacesDefaultPolicy(defaults: AnyRouteOptions, override: AnyRouteOptions): boolean {
+  if (defaults.policy === undefined || override.policy === undefined) return false;
+
+  const routePolicies = [override.policy].flat();
+  return ![defaults.policy].flat().some((name) => routePolicies.includes(name));
 }

@@ -10,7 +10,8 @@ import { hasField } from "../../../platform/untyped.ts";
 import type { Store } from "../../../ports/handles.ts";
 import { isDevServer } from "../../../runtime/host.ts";
 import type { Warn } from "../misuse.ts";
-import { COMMON_OPTIONS, requireFunction } from "./options.ts";
+import { requireFunction } from "./options.ts";
+import { COMMON_OPTIONS } from "./settings.ts";
 
 /** The limit of `limitRequests()`: one sliding window for each caller. */
 export interface RequestLimit {

@@ -57,7 +57,10 @@ function isDeniedForCapacity(decision: Decision): boolean {
   // A list of policies can be denied with the source "fail-open": the store failed for one policy, which allowed the
   // request, and a limit of another policy has denied it.
   const isFromLimit = isCounted(decision) || decision.source === "fail-open";
-  return !isFromLimit && decision.retryAfterMs !== null;
+  if (isFromLimit) return false;
+
+  // A 503 invites a retry. If no wait helps, the request exceeds its limit even with a healthy store.
+  return decision.retryAfterMs !== null;
 }
 
 function describeReason(decision: Decision): string {

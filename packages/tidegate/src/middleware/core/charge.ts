@@ -1,5 +1,5 @@
-// Prepares the questions that a middleware puts to the limiter. There is one for each policy of an incoming request:
-// may this key spend this cost?
+// Prepares the "charges" of an incoming request. There is one for each policy of the middleware: the key and the cost
+// that the limiter is to check, with the limits that apply to that key.
 
 import { hasTrait, type Limit } from "../../algorithms/algorithms.ts";
 import { TidegateError } from "../../errors.ts";
@@ -13,25 +13,25 @@ import { optionalValueFor, valueFor } from "./options/per-policy.ts";
 
 type PolicyRequest = CheckRequest & { readonly policy: string };
 
-export interface Question {
+export interface Charge {
   /** The request to the limiter, as opposed to the incoming one. */
   readonly request: PolicyRequest;
   /** The limits that apply to the key, for the headers. */
   readonly description: PolicyDescription;
-  /** Whether a `check` is enough, because the request neither waits in a queue nor holds a concurrency permit. */
-  readonly isPlain: boolean;
+  /** Whether a `check` is not enough, because the request may wait in a queue or hold a concurrency permit. */
+  readonly needsReservation: boolean;
 }
 
 /**
- * Evaluates the options `cost`, `plan` and `limits` for an incoming request, and returns the question for one policy.
+ * Evaluates the options `cost`, `plan` and `limits` for an incoming request, and returns the charge for one policy.
  * @param known includes the cost if the caller has evaluated it already.
  */
-export async function questionFromOptions<Request>(
+export async function chargeFromOptions<Request>(
   incoming: Request,
   known: { readonly policy: string; readonly key: string; readonly cost: Cost | undefined },
   options: AnyOptions<Request>,
   warn: Warn,
-): Promise<Question> {
+): Promise<Charge> {
   const { policy, key } = known;
   const cost =
     known.cost ?? (await valueFor<Cost, Request>(options.cost, incoming, policy, () => 1));
@@ -43,32 +43,32 @@ export async function questionFromOptions<Request>(
     incoming,
     policy,
   );
-  return createQuestionOrDefaultPlan(options.limiter, { policy, key, cost, plan, limits }, warn);
+  return createChargeOrDefaultPlan(options.limiter, { policy, key, cost, plan, limits }, warn);
 }
 
 /**
- * Like `createQuestion`, but falls back to the policy's default limits if the plan does not exist. Such a caller should
+ * Like `createCharge`, but falls back to the policy's default limits if the plan does not exist. Such a caller should
  * be neither locked out nor unlimited.
  */
-export function createQuestionOrDefaultPlan(
+export function createChargeOrDefaultPlan(
   limiter: Limiter,
   request: PolicyRequest,
   warn: Warn,
-): Question {
+): Charge {
   try {
-    return createQuestion(limiter, request);
+    return createCharge(limiter, request);
   } catch (error) {
     const isUnknownPlan = error instanceof TidegateError && error.problem?.isUnknownPlan;
     if (!isUnknownPlan) throw error;
 
     const message = `Using the default limits of policy ${request.policy} for an unknown plan: ${error.message}`;
     reportOnce(warn, "TIDEGATE_UNKNOWN_PLAN", message, request.policy);
-    return createQuestion(limiter, { ...request, plan: undefined });
+    return createCharge(limiter, { ...request, plan: undefined });
   }
 }
 
 /** Looks up the limits of a request. Throws if its plan does not exist. */
-export function createQuestion(limiter: Limiter, request: PolicyRequest): Question {
+export function createCharge(limiter: Limiter, request: PolicyRequest): Charge {
   const description = limiter.describe(request.policy, request.key, request);
   // The names differ if the requested policy does not exist, and the limiter's default policy stands in for it.
   const policy = description.name;
@@ -76,24 +76,23 @@ export function createQuestion(limiter: Limiter, request: PolicyRequest): Questi
   // If the limiter runs in the Tidegate service, it may describe a key as unlimited although that exception has ended.
   // The news comes only with the next decision, so be prepared for the policy's own limits.
   const isUnlimited = description.limits.length === 0;
-  const mayApply = isUnlimited ? limiter.describe(policy) : description;
+  const possibleLimits = isUnlimited ? limiter.describe(policy) : description;
 
   return {
     request: policy === request.policy ? request : { ...request, policy },
     description,
-    isPlain: request.cost === 0 || hasPlainLimits(mayApply),
+    needsReservation: request.cost !== 0 && hasQueueOrPermits(possibleLimits),
   };
 }
 
 // Cached for speed: descriptions are frozen, and V8 searches frozen arrays slowly.
-const hasPlainLimits = memoize(
-  ({ limits }: PolicyDescription) =>
-    !hasTrait(limits, "holdsPermits") && !hasTrait(limits, "delays"),
+const hasQueueOrPermits = memoize(
+  ({ limits }: PolicyDescription) => hasTrait(limits, "holdsPermits") || hasTrait(limits, "delays"),
 );
 
 /** Returns the argument for the limiter: one request, or a list that is decided as one. */
-export function requestsOf(questions: readonly Question[]): Requests {
-  return questions.length === 1 ? questions[0]!.request : questions.map(({ request }) => request);
+export function requestsOf(charges: readonly Charge[]): Requests {
+  return charges.length === 1 ? charges[0]!.request : charges.map(({ request }) => request);
 }
 
 /** Converts the result of the application's key function to a string, or throws INVALID_REQUEST. */
