@@ -7,8 +7,9 @@ import { MAX_WAIT_MS } from "../options/duration.ts";
 import { withResolvers } from "../platform/es2024.ts";
 import type { LimitFetchOptions } from "./options.ts";
 import { PAUSE_MESSAGE, Pauses } from "./pauses/pauses.ts";
+import { isWebStream, withBody } from "./response-body.ts";
 import { parseDurationOption, sleep } from "./time.ts";
-import { isWebStream, watchStream, withBody } from "./watch-stream.ts";
+import { watchStream } from "./watch-stream.ts";
 
 /** The wait after a denial that states no time. It doubles with each further denial. */
 export const FIRST_BACKOFF_MS = 1_000;
@@ -48,8 +49,9 @@ export class FetchAttempts {
 
     // The limiter enforces most pauses. Only a pause that could not be stored there must be waited out here.
     const pauseMs = this.#pauses.localPauseMs(key);
-    if (pauseMs > call.remainingWaitMs())
+    if (pauseMs > call.remainingWaitMs()) {
       return notSent({ status: 429, detail: PAUSE_MESSAGE }, pauseMs);
+    }
     await sleep(this.#limiter, pauseMs, signal);
 
     // schedule() resolves only when the body has arrived, so a response takes a shortcut to the caller.

@@ -6,8 +6,8 @@ import { FetchAttempts, type FetchCall, FIRST_BACKOFF_MS } from "./fetch-attempt
 import { type LimitFetchOptions, validateFetchOptions } from "./options.ts";
 import { requirePauses } from "./pauses/require-pauses.ts";
 import { RepeatableRequest } from "./repeatable-request.ts";
+import { isWebStream } from "./response-body.ts";
 import { nowMs, parseMaxWait, sleep } from "./time.ts";
-import { isWebStream } from "./watch-stream.ts";
 
 const DEFAULT_RETRIES = 2;
 

@@ -2,7 +2,7 @@
 
 import { untilAborted } from "../calls/abort.ts";
 import { copyFetchArguments, type FetchArguments, mergeFetchArguments } from "./fetch-arguments.ts";
-import { isWebStream } from "./watch-stream.ts";
+import { isWebStream } from "./response-body.ts";
 
 export class RepeatableRequest {
   readonly #input: FetchArguments[0];

@@ -2,7 +2,6 @@
 // charged. That must work even if the caller never reads the body: it may need only the status, or drop a model's
 // answer that the provider still bills. So we read ahead into a buffer, and give up if that stays full for too long.
 
-import { hasField } from "../platform/untyped.ts";
 import { systemTimer } from "../runtime/system.ts";
 
 /** The size of the buffer. Once it is full, the server has to wait for the caller. */
@@ -14,8 +13,10 @@ export interface StreamWatcher<Chunk> {
   readonly timeoutMs: number;
   /** Returns the bytes that a chunk takes in the buffer. */
   sizeOf(chunk: Chunk): number;
-  /** Receives each chunk, and undefined after the last. Must not throw. */
-  onChunk?(chunk?: Chunk): void;
+  /** Must not throw. */
+  onChunk?(chunk: Chunk): void;
+  /** Called after the last chunk of a complete stream, before `onEnd`. Must not throw. */
+  afterLastChunk?(): void;
   /** May be called several times. Must not reject. The caller sees the end of the stream only after this resolves. */
   onEnd(isComplete: boolean): Promise<void>;
 }
@@ -58,9 +59,12 @@ export function watchStream<Chunk>(
     // The stream was cancelled or aborted during the read.
     if (isOver) return;
 
-    watcher.onChunk?.(next.value);
-    if (next.done) return end({ isComplete: true }).then(() => output.close());
+    if (next.done) {
+      watcher.afterLastChunk?.();
+      return end({ isComplete: true }).then(() => output.close());
+    }
 
+    watcher.onChunk?.(next.value);
     output.enqueue(next.value);
     const isBufferFull = output.desiredSize! <= 0;
     if (isBufferFull) cancelReadTimeout = systemTimer.after(timeoutMs, onTimeout);
@@ -90,26 +94,4 @@ export function watchStream<Chunk>(
     { start, pull, cancel: (reason) => end({ isComplete: false, reason }) },
     { highWaterMark: READ_AHEAD_BYTES, size: watcher.sizeOf },
   );
-}
-
-/** Whether a body is a standard ReadableStream. That of node-fetch is a stream of Node instead. */
-export function isWebStream(body: unknown): boolean {
-  return hasField(body, "getReader");
-}
-
-/** The fields that the constructor of Response cannot set, or not to every value that a server may send. */
-const COPIED_FIELDS = ["status", "statusText", "ok", "url", "redirected", "type"] as const;
-const MAX_CONSTRUCTOR_STATUS = 599;
-
-/** Returns a response that looks like the original, and so do its clones, but has another body. */
-export function withBody(original: Response, body: ReadableStream<Uint8Array>): Response {
-  const fields = Object.fromEntries(COPIED_FIELDS.map((name) => [name, { value: original[name] }]));
-
-  function withFields(copy: Response): Response {
-    const clone = () => withFields(Response.prototype.clone.call(copy));
-    return Object.defineProperties(copy, { ...fields, clone: { value: clone, writable: true } });
-  }
-
-  const status = Math.min(original.status, MAX_CONSTRUCTOR_STATUS);
-  return withFields(new Response(body, { status, headers: original.headers }));
 }

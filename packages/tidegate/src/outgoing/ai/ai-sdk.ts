@@ -1,11 +1,12 @@
 // A budget for calls to language models, as a middleware of the Vercel AI SDK. It reserves an estimate before each
 // call, and settles it with the usage in the SDK's result or stream.
 
+import { asRecord } from "../../platform/untyped.ts";
 import type { ResponseHead } from "../pauses/quota-headers.ts";
 import { readSdkPart } from "./apis/ai-sdk-reader.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
-import { countOf, type Json } from "./json.ts";
+import { countOf } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
 import type { Failure } from "./provider-failure.ts";
 import type { ModelRequest } from "./token-meter.ts";
@@ -24,6 +25,21 @@ export interface LanguageModelLimit {
   wrapStream<Result extends { stream: ReadableStream }>(
     call: AiSdkCall & { doStream(): PromiseLike<Result> },
   ): Promise<Result>;
+}
+
+/** The fields of the SDK's `params` that the estimate needs. */
+interface SdkParams {
+  readonly prompt?: unknown;
+  readonly tools?: unknown;
+  readonly responseFormat?: unknown;
+  readonly maxOutputTokens?: number;
+  readonly headers?: Record<string, string | undefined>;
+  readonly abortSignal?: AbortSignal;
+}
+
+/** The field of a result, with or without a stream, that shows the provider's rate limits. */
+interface SdkResult {
+  readonly response?: { readonly headers?: Record<string, string> };
 }
 
 /** Bytes of a part of a stream in memory, without its text. */
@@ -61,9 +77,9 @@ export function limitLanguageModel<Name extends string>(
         const result = await call.doStream();
         await turn.pauseIfAsked(responseOf(result));
 
-        const stream = turn.endWithStream<Json>(result.stream, {
+        const stream = turn.endWithStream<{ readonly delta?: string }>(result.stream, {
           sizeOf: (part) => PART_BYTES + (part.delta?.length ?? 0),
-          onChunk: (part = {}) => turn.record(part, readSdkPart),
+          onChunk: (part) => turn.record(part, readSdkPart),
         });
         return { ...result, stream };
       }),
@@ -98,20 +114,29 @@ async function sendWithBudget<Result>(
 }
 
 function readRequest({ params, model }: AiSdkCall): Omit<ModelRequest, "isStream"> {
-  const body: Json = params;
-  const headers = Object.entries<string>(body.headers ?? {}).filter(
-    ([, value]) => value !== undefined,
-  );
+  const { prompt, tools, responseFormat, maxOutputTokens, headers, abortSignal }: SdkParams =
+    params;
   return {
-    call: { model: model.modelId, body, headers: new Headers(headers) },
-    prompt: [body.prompt, body.tools, body.responseFormat],
-    maxOutput: countOf(body.maxOutputTokens) || undefined,
+    call: { model: model.modelId, body: asRecord(params), headers: toHeaders(headers) },
+    prompt: [prompt, tools, responseFormat],
+    // A maximum of 0 counts as not set.
+    maxOutput: countOf(maxOutputTokens) || undefined,
+    // The SDK has no option that asks for several answers.
     answers: 1,
-    signal: body.abortSignal,
+    signal: abortSignal,
   };
 }
 
+function toHeaders(fields: SdkParams["headers"]): Headers {
+  const headers = new Headers();
+  for (const [name, value] of Object.entries(fields ?? {})) {
+    if (value !== undefined) headers.append(name, value);
+  }
+  return headers;
+}
+
 /** The SDK shows no status for a successful call, but it has the provider's headers. */
-function responseOf({ response }: Json): ResponseHead {
+function responseOf(result: unknown): ResponseHead {
+  const { response }: SdkResult = asRecord(result);
   return { status: 200, headers: new Headers(response?.headers) };
 }

@@ -1,6 +1,7 @@
 // The entry to a model budget, for all adapters. An adapter calls `open` before it sends a call to a language model. It
 // gets either a denial, or a "turn": the permission to send, through which it reports the response.
 
+import type { Limiter } from "../../limiter.ts";
 import { PAUSE_MESSAGE, Pauses } from "../pauses/pauses.ts";
 import { requirePauses } from "../pauses/require-pauses.ts";
 import { parseDurationOption, parseMaxWait, sleep } from "../time.ts";
@@ -25,9 +26,7 @@ export class Budget {
     const pauses = new Pauses(options);
 
     const { limiter, provider, maxWait = 0 } = options;
-    if (provider && typeof provider !== "function") {
-      requirePauses(limiter, "provider", provider.policy);
-    }
+    if (typeof provider !== "function") checkAccount(limiter, provider);
 
     this.#maxWaitMs = parseMaxWait(maxWait);
     const readTimeoutMs = parseDurationOption("readTimeout", options.readTimeout ?? "1m");
@@ -41,12 +40,11 @@ export class Budget {
     const { limiter, provider } = options;
 
     try {
-      // The account is the key that stands for our own quota at the provider.
-      const account = typeof provider === "function" ? await provider(request.call) : provider;
-      // A fixed account was already checked by the constructor.
-      if (account && typeof provider === "function") {
-        requirePauses(limiter, "provider", account.policy);
-      }
+      // The account is the key that stands for our own quota at the provider. The constructor has checked a fixed one.
+      const account =
+        typeof provider === "function"
+          ? checkAccount(limiter, await provider(request.call))
+          : provider;
 
       // The provider may have asked for a pause. The limiter enforces it, unless it could not be stored there.
       const pauseMs = account ? pauses.localPauseMs(account) : 0;
@@ -75,4 +73,10 @@ export class Budget {
 
     return new BudgetedCall(this.#context, { request, keys, account, maxWaitMs }).start();
   }
+}
+
+/** Returns the account. Throws if its policy cannot be paused. */
+function checkAccount(limiter: Limiter, account: BudgetKey | undefined): BudgetKey | undefined {
+  if (account) requirePauses(limiter, "provider", account.policy);
+  return account;
 }

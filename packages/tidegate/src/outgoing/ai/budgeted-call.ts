@@ -84,7 +84,9 @@ export class BudgetedCall {
     let estimate = this.#pricing.estimatedCost;
     while (true) {
       const costs = fitEstimate(estimate, this.#describePolicies());
-      const decision = await this.#schedule(costs, (held) => this.#runTurn(held, costs, adapter));
+      const decision = await this.#schedule(costs, (reservation) =>
+        this.#runTurn(reservation, costs, adapter),
+      );
       if (decision.allowed) return decision;
 
       const realLimits = findDenyingLimits(decision, this.#describePolicies());
@@ -124,7 +126,7 @@ export class BudgetedCall {
       return options.limiter.settle(reservation, 0).finally(() => receive(rejection));
     }
 
-    const sent = account && pauses.begin(account);
+    const sent = account ? pauses.begin(account) : undefined;
     const { signal } = request;
     const turn = new Turn({
       meter: this.#meter,

@@ -4,16 +4,12 @@
 import { validateFunction } from "../../middleware/core/options/options.ts";
 import { validateWord } from "../../options/options.ts";
 import { type AnyFetch, copyFetchArguments, mergeFetchArguments } from "../fetch-arguments.ts";
-import { isWebStream, withBody } from "../watch-stream.ts";
-import { APIS, type Api, NO_MODEL_PATH, OLLAMA_PATH, readOutputSettings } from "./apis/apis.ts";
-import { EventParser } from "./apis/event-parser.ts";
+import { APIS, NO_MODEL_PATH, OLLAMA_PATH } from "./apis/apis.ts";
 import { Budget } from "./budget.ts";
 import { DeniedCall } from "./denied-call.ts";
-import { type Json, parseObject } from "./json.ts";
+import { parseObject } from "./json.ts";
 import type { BudgetOptions } from "./options.ts";
-import type { Failure } from "./provider-failure.ts";
-import type { UsageReport } from "./response-tally.ts";
-import type { Turn } from "./turn.ts";
+import { type Send, sendCounted } from "./send-counted.ts";
 
 /** Options of `limitAnthropic`. */
 export interface HttpBudgetOptions<Name extends string = string> extends BudgetOptions<Name> {
@@ -35,8 +31,6 @@ export interface AnthropicRequest {
   readonly body?: unknown;
   readonly signal?: AbortSignal | null | undefined;
 }
-
-type Send = () => Promise<Response>;
 
 /** An HTTP request that has not been sent yet. */
 interface HttpCall {
@@ -132,76 +126,4 @@ function createInterceptor(
     );
     return passOn();
   };
-}
-
-/** Reserves the estimate of a call, sends it, and charges its actual usage when the response has been read. */
-async function sendCounted(
-  budget: Budget,
-  api: Api,
-  { request, body, send }: { request: HttpCall["request"]; body: Json; send: Send },
-): Promise<Response> {
-  if (body === undefined) {
-    return new DeniedCall(400, "The body must be a JSON object.", null).toResponse(api);
-  }
-
-  const model = typeof body.model === "string" ? body.model : "";
-  const outputSettings = readOutputSettings(api, body);
-  // A "turn" is the permission to send. Ending it settles the cost.
-  const turn = await budget.open({
-    call: { model, body, headers: request.headers },
-    prompt: body,
-    ...outputSettings,
-    signal: request.signal ?? undefined,
-  });
-  if (turn instanceof DeniedCall) return turn.toResponse(api);
-
-  try {
-    const response = withWebBody(await send());
-    await turn.pauseIfAsked(response);
-
-    if (!response.ok || response.body === null) {
-      // An error may quote the model's output, which is then charged.
-      const responseBody = await response.clone().text().catch(String);
-      const failure = { statusCode: response.status, responseBody };
-      await turn.end({ isComplete: false, failure });
-      return response;
-    }
-
-    const contentType = response.headers.get("content-type");
-    const isStream =
-      contentType === null ? outputSettings.isStream : /event-stream|ndjson/.test(contentType);
-    return withBody(
-      response,
-      meterBody(response.body, turn, { isStream, read: api.createReader(body) }),
-    );
-  } catch (error) {
-    await turn.end({ isComplete: false, failure: error as Failure });
-    throw error;
-  }
-}
-
-/** Returns a copy of a body. Its events are recorded as they pass through, and its end settles the call's cost. */
-function meterBody(
-  body: ReadableStream<Uint8Array>,
-  turn: Turn,
-  { isStream, read }: { isStream: boolean; read: (event: Json) => UsageReport },
-): ReadableStream<Uint8Array> {
-  const parser = new EventParser(
-    { isStream },
-    {
-      onEvent: (event) => turn.record(event, read),
-      // OpenAI's client cancels the stream at its last line, which must not look like an abort.
-      onDone: () => turn.end({ isComplete: true }),
-    },
-  );
-  return turn.endWithStream(body, {
-    sizeOf: (chunk) => chunk.length,
-    onChunk: (chunk) => (chunk === undefined ? parser.end() : parser.push(chunk)),
-  });
-}
-
-/** The body of node-fetch is a stream of Node, which the constructor of Response converts to a standard one. */
-function withWebBody(response: Response): Response {
-  const { body } = response;
-  return !body || isWebStream(body) ? response : withBody(response, body);
 }

@@ -28,7 +28,7 @@ export class Turn {
     this.#context = context;
   }
 
-  /** Resolves when the adapter has ended the turn. */
+  /** Resolves when the adapter has ended the turn. BudgetedCall awaits it, and then settles the cost. */
   get ended(): Promise<Ending> {
     return this.#ending.promise;
   }
@@ -47,7 +47,7 @@ export class Turn {
     }
   }
 
-  /** Resolves when the cost is settled. Only the first call counts. Never rejects. */
+  /** Lets BudgetedCall settle the cost, and resolves when it has. Only the first call counts. Never rejects. */
   async end(ending: Ending): Promise<void> {
     this.#ending.resolve(ending);
     await this.#context.untilReleased();
@@ -56,7 +56,7 @@ export class Turn {
   /** Returns a copy of a stream, and ends the turn when that stream ends. */
   endWithStream<Chunk>(
     source: ReadableStream<Chunk>,
-    watcher: Required<Pick<StreamWatcher<Chunk>, "sizeOf" | "onChunk">>,
+    watcher: Pick<StreamWatcher<Chunk>, "sizeOf" | "onChunk" | "afterLastChunk">,
   ): ReadableStream<Chunk> {
     const { signal, readTimeoutMs } = this.#context;
     const onEnd = (isComplete: boolean) => this.end({ isComplete });

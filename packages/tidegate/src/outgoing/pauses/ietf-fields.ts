@@ -13,7 +13,7 @@ import type { ApiQuota, StatedQuota } from "./stated-quota.ts";
 const ESCAPED_CHARACTER = /\\./g;
 const QUOTED_STRING = /"[^"]*"/g;
 /** Captures a quoted name or a bare one, and the parameters up to the next comma. */
-const LIST_ITEM = /(?:"([^"]*)"|([^\s,;"]+))([^,]*)/g;
+const LIST_ITEM = /(?:"(?<quotedName>[^"]*)"|(?<bareName>[^\s,;"]+))(?<parameters>[^,]*)/g;
 
 /** Reads RateLimit in the syntax of every draft. Syntax that does not match yields NaN, which the caller must drop. */
 export function readRateLimitField(field: string, serverNowMs: number): StatedQuota[] {
@@ -83,10 +83,10 @@ function readParameters(item: string): {
 /** Splits a list such as `"minute";q=9;w=60, day;q=90`. */
 function splitList(field: string | null): { name: string; parameters: string }[] {
   const matches = (field ?? "").replace(ESCAPED_CHARACTER, "").matchAll(LIST_ITEM);
-  return [...matches].map(([, quotedName, bareName = "", parameters = ""]) => ({
-    name: quotedName ?? bareName,
-    parameters,
-  }));
+  return [...matches].map(({ groups }) => {
+    const { quotedName, bareName = "", parameters = "" } = groups ?? {};
+    return { name: quotedName ?? bareName, parameters };
+  });
 }
 
 /** Returns the value of each `name=value` in a string. */

@@ -69,8 +69,9 @@ export class RefillPattern {
     );
 
     this.#previousRemaining = remaining;
-    if (this.#watchedResetAt === undefined || change.hasResetMoved)
+    if (this.#watchedResetAt === undefined || change.hasResetMoved) {
       this.#watchedResetAt = now + resetAfterMs;
+    }
   }
 
   /** Returns the milliseconds until the missing units are back. */
