@@ -137,7 +137,8 @@ function validateUrl(url: unknown): string {
 
 /** Rejects a URL whose user, password or parameters have a variable that no program has expanded. */
 function rejectPlaceholderInUrl(field: FieldName, url: string): void {
-  const [, user = "", password = ""] = /\/\/([^:]*):?(.*)@/.exec(url) ?? [];
+  const { user = "", password = "" } =
+    /\/\/(?<user>[^:]*):?(?<password>.*)@/.exec(url)?.groups ?? {};
   const [, query = ""] = url.split("?");
 
   // This parser decodes all of them. Unlike decodeURIComponent, it accepts a stray "%", as pg does.

@@ -1,7 +1,8 @@
 // Turns the address of a client into its key. One subscriber usually has a whole IPv6 /64, so counting single addresses
 // would give an attacker 2^64 limits. IPv4 addresses are counted one by one.
 
-import { formatAddress, isIpv4, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
+import { unwrapIpv4 } from "./embedded-ipv4.ts";
+import { formatAddress, isIpv4, keepPrefix, parseAddress } from "./ip-address.ts";
 import { validateNumber } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 

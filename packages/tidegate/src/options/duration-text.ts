@@ -48,7 +48,7 @@ const NO_DETAIL = "";
 const USUAL_FORM = /^(\d{1,9})(ms|[smhd])$/;
 const ISO_8601 = /^[+-]?p[\dt]/i;
 /** Matches one term after the other, and stops at the first text that is none. */
-const TERMS = /(\d[\d.,_]*)\s*([a-zµμ]*)\s*/giy;
+const TERMS = /(?<digits>\d[\d.,_]*)\s*(?<unit>[a-zµμ]*)\s*/giy;
 
 interface Term {
   readonly kind: "term";
@@ -90,10 +90,12 @@ function readTerms(text: string): DurationReading {
  * @param before the valid text before the term.
  */
 function readTerm(
-  [text, digits = "", unit = ""]: RegExpMatchArray,
+  match: RegExpMatchArray,
   before: string,
   previous: Term | undefined,
 ): Term | DurationReading {
+  const { digits = "", unit = "" } = match.groups ?? {};
+
   // In "1,500s", the comma may be a decimal mark or may group thousands.
   const number = digits.includes(",") ? undefined : readNumber(digits);
   if (number === undefined) return failAfter(before, problemOfNumber(digits));
@@ -104,7 +106,7 @@ function readTerm(
 
   if (previous !== undefined && unitMs >= previous.unitMs) {
     const problem = "units go from the largest to the smallest, each once";
-    return failAfter(before, `then ${show(text.trimEnd())}: ${problem}`);
+    return failAfter(before, `then ${show(match[0].trimEnd())}: ${problem}`);
   }
   return { kind: "term", number, unitMs };
 }

@@ -16,7 +16,8 @@ const HTTP_DATE = /^[A-Z][a-z]+,? [\w -]{5,11} \d\d:\d\d:\d\d (GMT|\d{4})$/;
 const RFC_3339_DATE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/i;
 
 /** A duration as Go prints it. Unlike a duration in our options, it may be 0 or a fraction of a millisecond. */
-const GO_DURATION = /^(?=\d)(?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?(?:([\d.]+)ms)?$/;
+const GO_DURATION =
+  /^(?=\d)(?:(?<hours>\d+)h)?(?:(?<minutes>\d+)m)?(?:(?<seconds>[\d.]+)s)?(?:(?<ms>[\d.]+)ms)?$/;
 
 const MAX_VALUES = 32;
 
@@ -65,8 +66,9 @@ function parseHttpDate(text: string): number {
 
 /** Returns milliseconds; NaN if the text is no such duration. */
 function parseGoDuration(text: string): number {
-  const match = GO_DURATION.exec(text);
-  if (match === null) return Number.NaN;
-  const [, hours = 0, minutes = 0, seconds = 0, ms = 0] = match;
+  const groups = GO_DURATION.exec(text)?.groups;
+  if (groups === undefined) return Number.NaN;
+
+  const { hours = 0, minutes = 0, seconds = 0, ms = 0 } = groups;
   return 1_000 * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds)) + Number(ms);
 }

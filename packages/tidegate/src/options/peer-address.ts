@@ -7,8 +7,9 @@ const DEFAULT_PORT = 8083;
 /** Labels of up to 63 characters with dots between them, 253 characters in all, and not only digits and dots. */
 const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
 
-/** Captures a host in brackets, or a host without colons; and then the optional port. */
-const HOST_AND_PORT = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/;
+/** A host in brackets, or a host without colons; and then the optional port. */
+const HOST_AND_PORT =
+  /^(?:\[(?<inBrackets>[^\]]+)\]|(?<plainHost>[^:[\]]+))(?::(?<portText>\d{1,5}))?$/;
 
 /** Whether a string is a DNS name. An IP address is none. */
 export function isHostName(text: string): boolean {
@@ -36,7 +37,7 @@ export function parseListenAddress(
   text: string,
   defaultPort = DEFAULT_PORT,
 ): PeerAddress | undefined {
-  const [, inBrackets, plainHost, portText] = HOST_AND_PORT.exec(text) ?? [];
+  const { inBrackets, plainHost, portText } = HOST_AND_PORT.exec(text)?.groups ?? {};
   // An IPv6 address without a port needs no brackets.
   const host = inBrackets ?? plainHost ?? (isIpv6(text) ? text : undefined);
   if (host === undefined) return undefined;

@@ -24,11 +24,11 @@ const EXPECTED_RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 
 /** Captures the complete number at the beginning, and the rest: "1,000" and "/s". */
-const AMOUNT_AND_REST = /^(\d[\d.,_]*)(?![\d.,_])\s*(.+)$/s;
+const AMOUNT_AND_REST = /^(?<amountText>\d[\d.,_]*)(?![\d.,_])\s*(?<rest>.+)$/s;
 /** Captures an optional name before "/" or "per", and the period after it: "requests per second". */
-const NAME_AND_PERIOD = /^([a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(.*)$/is;
+const NAME_AND_PERIOD = /^(?<name>[a-z]*?)\s*(?:\/|\bper(?![a-z_]))\s*(?<text>.*)$/is;
 /** Captures the unit of the period in an abbreviation such as "rps". */
-const ABBREVIATION = /^[a-z]p([smhd])$/i;
+const ABBREVIATION = /^[a-z]p(?<unit>[smhd])$/i;
 
 /**
  * Parses a rate: whole units, "/" or "per", and a duration. A duration of one unit needs no number: "10/s", "100/15m",
@@ -45,7 +45,7 @@ export function parseRate(field: FieldName, value: unknown): Rate {
   const text = typeof value === "string" ? value.trim() : "";
   const match = text.length > MAX_TEXT_LENGTH ? null : AMOUNT_AND_REST.exec(text);
   if (match === null) throw malformed("");
-  const [, amountText = "", rest = ""] = match;
+  const { amountText = "", rest = "" } = match.groups ?? {};
 
   const amount = readNumber(amountText);
   if (amount === undefined) throw malformed(explainUnreadableAmount(amountText));
@@ -102,10 +102,10 @@ interface Period {
 
 /** Finds the period in the text after the amount. */
 function findPeriod(rest: string): Period | undefined {
-  const [, name, text] = NAME_AND_PERIOD.exec(rest) ?? [];
+  const { name, text } = NAME_AND_PERIOD.exec(rest)?.groups ?? {};
   if (text !== undefined) return { text, namesUnits: name !== "" };
 
-  const unit = ABBREVIATION.exec(rest)?.[1];
+  const unit = ABBREVIATION.exec(rest)?.groups?.unit;
   return unit === undefined ? undefined : { text: unit.toLowerCase(), namesUnits: true };
 }
 

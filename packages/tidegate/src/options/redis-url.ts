@@ -26,19 +26,14 @@ export interface RedisUrl {
   readonly sentinelPassword: string | undefined;
 }
 
-/**
- * Splits a URL. The class URL cannot, because it accepts only one host.
- *
- *   redis  s       +cluster      ://  user:password  @  host1,host2  /path  ?  query
- *          secure  schemeSuffix       user              hosts        path      query
- *
- * The second line names the captures. In "unix://", the whole scheme is captured instead of the first two.
- */
-const SHAPE =
-  /^(?:(?:redis|valkey)(s?)(?:\+(cluster|sentinel|unix))?|(unix)):\/\/(?:(.*)@)?([^/?#@]*)(\/[^?#]*)?(?:\?([^#]*))?$/;
-/** Captures a name or an IPv4 address, or an IPv6 address with its brackets; and then the optional port. */
-const HOST_AND_PORT = /^(\[[0-9a-fA-F:.]+\]|[^:[\]\s]+)(?::(\d{1,5}))?$/;
-const PARAMETER = /^(db|family|sentinelUsername|sentinelPassword)=(.*)$/;
+// The class URL accepts only one host, so we split "rediss+cluster://user:password@host1,host2/path?query" ourselves.
+const SCHEME =
+  /(?:redis|valkey)(?<secure>s?)(?:\+(?<variant>cluster|sentinel|unix))?|(?<unix>unix)/;
+const AFTER_SCHEME = /(?:(?<user>.*)@)?(?<hosts>[^/?#@]*)(?<path>\/[^?#]*)?(?:\?(?<query>[^#]*))?/;
+
+/** The host is a name, an IPv4 address, or an IPv6 address with its brackets. */
+const HOST_AND_PORT = /^(?<host>\[[0-9a-fA-F:.]+\]|[^:[\]\s]+)(?::(?<portText>\d{1,5}))?$/;
+const PARAMETER = /^(?<name>db|family|sentinelUsername|sentinelPassword)=(?<value>.*)$/;
 
 const REDIS_PORT = 6379;
 const SENTINEL_PORT = 26379;
@@ -91,13 +86,17 @@ interface UrlPieces extends Pick<RedisUrl, "kind" | "tls"> {
 type Location = Pick<RedisUrl, "nodes" | "path" | "database" | "masterName">;
 
 function splitUrl(url: string): UrlPieces {
-  const match = typeof url === "string" ? SHAPE.exec(url.trim()) : null;
-  if (match === null) throw urlError(EXPECTED, url);
+  const shape = new RegExp(`^(?:${SCHEME.source})://${AFTER_SCHEME.source}$`);
+  const groups = typeof url === "string" ? shape.exec(url.trim())?.groups : undefined;
+  if (groups === undefined) throw urlError(EXPECTED, url);
 
-  const [, secure, schemeSuffix, unixScheme, user, hosts = "", path = "", query = ""] = match;
-  const topology = schemeSuffix ?? unixScheme ?? "single";
-  const kind = topology === "unix" ? "socket" : (topology as RedisUrl["kind"]);
-  return { kind, tls: secure === "s", user, hosts, path, query };
+  const { secure, variant, unix, user, hosts = "", path = "", query = "" } = groups;
+  return { kind: kindOf(variant ?? unix), tls: secure === "s", user, hosts, path, query };
+}
+
+function kindOf(variant: string | undefined): RedisUrl["kind"] {
+  if (variant === "unix") return "socket";
+  return variant === "cluster" || variant === "sentinel" ? variant : "single";
 }
 
 function parseSocket(
@@ -141,7 +140,7 @@ function parseServers(
 function parseParameters(query: string, url: string): Map<string, string> {
   const parameters = new Map<string, string>();
   for (const part of query === "" ? [] : query.split("&")) {
-    const [, name, value = ""] = PARAMETER.exec(part) ?? [];
+    const { name, value = "" } = PARAMETER.exec(part)?.groups ?? {};
     if (name === undefined || parameters.has(name)) {
       const known = "db, family, sentinelUsername and sentinelPassword";
       throw urlError(`a URL with no parameters but ${known}, each once`, url);
@@ -186,7 +185,7 @@ function decode(text: string, url: string): string {
 }
 
 function parseNode(text: string, defaultPort: number, url: string) {
-  const [, host, portText] = HOST_AND_PORT.exec(text) ?? [];
+  const { host, portText } = HOST_AND_PORT.exec(text)?.groups ?? {};
   const port = portText === undefined ? defaultPort : Number(portText);
   if (host === undefined || port < 1 || port > 65_535) throw urlError(EXPECTED, url);
 

@@ -1,10 +1,11 @@
 // Finds the client in X-Forwarded-For. Each proxy appends its peer, so only the last entries can be trusted: the client
 // may have written the others.
 
-import { AddressRanges, isAddressRange, rejectMalformedRange } from "./address-ranges.ts";
+import { AddressRanges } from "./address-ranges.ts";
 import { bareAddress } from "./client-ip.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
+import { isAddressRange, rejectMalformedRange } from "./range-notation.ts";
 
 /** The number of proxies, or their IP addresses and ranges. @inline */
 export type TrustedProxies = number | readonly string[];

@@ -8,17 +8,14 @@
 //   { plan: "pro" }     "pro"
 //   { limits: [...] }   the list as JSON, which begins with "["
 
-import type { Limit } from "../algorithms/algorithms.ts";
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import { compileLimits } from "../algorithms/limits.ts";
 import { type ErrorCode, TidegateError } from "../errors.ts";
 import { didYouMean, isRecord, joinWords, optionError, validateName } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
-import { memoize } from "../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { readLimits } from "./named-limits.ts";
 import type { PolicyOptions } from "./policy-options.ts";
 import { type LimitChoice, requestError } from "./request.ts";
+import { createListCache, isListChoice } from "./request-limits.ts";
 
 /** The limits of a plan, in two sets that differ only in their `choice`. */
 export interface Plan {
@@ -29,12 +26,6 @@ export interface Plan {
 }
 
 export type Plans = ReadonlyMap<string, Plan>;
-
-/** How many lists that requests have brought are cached for one policy. Each takes a few kilobytes. */
-const MAX_CACHED_LISTS = 1_000;
-/** Maximum length of such a list as JSON. */
-const MAX_LIST_LENGTH = 2_000;
-const PRINTABLE_ASCII = /^[ -~]*$/;
 
 /**
  * Compiles the option `plans`.
@@ -95,81 +86,9 @@ export function createChooser(
   };
 }
 
-/**
- * Creates a function that compiles the list of a request. It looks for the same array first, and then for an equal one.
- * Equal lists must get the same result, because cached denials compare policies by reference.
- */
-function createListCache(policyLimits: LimitSet): (list: readonly Limit[]) => LimitSet {
-  const byChoice = new Map<string, LimitSet>();
-  return memoize((list: readonly Limit[]) => {
-    const choice = encodeChoice(list);
-    const cached = byChoice.get(choice);
-    if (cached !== undefined) return cached;
-
-    const set = compileList(policyLimits, list, choice);
-    if (byChoice.size >= MAX_CACHED_LISTS) byChoice.clear();
-    byChoice.set(choice, set);
-    return set;
-  });
-}
-
-function compileList(policyLimits: LimitSet, list: readonly Limit[], choice: string): LimitSet {
-  const { limits, names } = readLimits(policyLimits.base.name, "limits", list);
-  const marked = limits.map((limit) =>
-    isVersionOfPolicy(limit, limits, policyLimits) ? limit : { ...limit, isOwnRule: true },
-  );
-  return createLimitSet({ ...policyLimits, choice }, { limits: marked, names });
-}
-
-/**
- * Whether a limit in a request's list is another version of a limit of the policy, whose count it may continue.
- * Otherwise it is a rule of its own. Example: the policy "api" has 100 a minute. A list with 500 a minute has the same
- * ids, so it is a version. A list with 10 a second is not, unless that limit is named "api".
- */
-function isVersionOfPolicy(
-  limit: CompiledLimit,
-  list: readonly CompiledLimit[],
-  policyLimits: LimitSet,
-): boolean {
-  const hasPolicyIds = idsOfUnit(list, limit.unit) === idsOfUnit(policyLimits.limits, limit.unit);
-  return hasPolicyIds || limit.name === policyLimits.base.name;
-}
-
-/** The limits of one unit share a state. Returns their ids, as one string to compare. */
-function idsOfUnit(limits: readonly CompiledLimit[], unit: string | undefined): string {
-  const ofUnit = limits.filter((limit) => limit.unit === unit);
-  return ofUnit.map(({ id }) => id).join();
-}
-
-/** Returns the choice that stands for a list of limits. */
-function encodeChoice(limits: readonly Limit[]): string {
-  const json = stringifyLimits(limits);
-  if (isListChoice(json) && json.length <= MAX_LIST_LENGTH && PRINTABLE_ASCII.test(json)) {
-    return json;
-  }
-
-  // If a limit is invalid, its own error is more helpful.
-  compileLimits(limits);
-  throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);
-}
-
 /** Returns the fields of a request that a stored choice stands for. */
 export function readChoice(choice: string): LimitChoice {
   return isListChoice(choice) ? { limits: JSON.parse(choice) } : { plan: choice };
-}
-
-/** Whether a choice is a list that a request has brought. The name of a plan cannot begin with a bracket. */
-export function isListChoice(choice: string): boolean {
-  return choice.startsWith("[");
-}
-
-/** Returns limits as JSON. They have not been checked yet, so the result is "" for a value that has no JSON. */
-export function stringifyLimits(limits: readonly Limit[]): string {
-  try {
-    return JSON.stringify(limits) ?? "";
-  } catch {
-    return "";
-  }
 }
 
 /** Returns a policy's own limits, and then those of each plan. */

@@ -192,7 +192,8 @@ function stringError(field: FieldName, maxLength: number, value: unknown): Tideg
 
 /** Throws unless `units` is a valid number of them. */
 export function validateUnits(units: unknown, field: FieldName = "cost"): void {
-  if (Number.isInteger(units) && (units as number) >= 0 && (units as number) <= MAX_UNITS) return;
+  const isWhole = typeof units === "number" && Number.isInteger(units);
+  if (isWhole && units >= 0 && units <= MAX_UNITS) return;
   throw requestError(field, `a whole number from 0 to ${MAX_UNITS}`, units);
 }
 

@@ -12,8 +12,9 @@ import { type FieldName, pathOf } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
 import { type NamedLimits, readLimits } from "../named-limits.ts";
-import { findPlan, isListChoice, limitSetsOf, type Plans } from "../plans.ts";
+import { findPlan, limitSetsOf, type Plans } from "../plans.ts";
 import type { OverrideOptions } from "../policy-options.ts";
+import { isListChoice } from "../request-limits.ts";
 import { type PinnedLimits, pinLimits } from "./pin-limits.ts";
 import { findCounterpart, placeReplacement, type Replacement } from "./replaced-limits.ts";
 

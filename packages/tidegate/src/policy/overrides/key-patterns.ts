@@ -4,17 +4,12 @@
 // and of the suffix after it. "vip-*" and "bot-*" both have the shape (4, 0). For each shape, a lookup hashes that many
 // characters at both ends of the key, and looks the hash up. So its time depends only on the number of shapes.
 
-import {
-  AddressRanges,
-  isAddressRange,
-  rejectMalformedRange,
-} from "../../options/address-ranges.ts";
+import { AddressRanges } from "../../options/address-ranges.ts";
 import { optionError } from "../../options/options.ts";
 import type { FieldName } from "../../options/problem.ts";
+import { isAddressRange, rejectMalformedRange } from "../../options/range-notation.ts";
 import { countedKey, MAX_COUNTED } from "../counted-key.ts";
-
-/** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
-const MAX_PATTERN_LENGTH = 1_024;
+import { hashEnds, hashFor, MAX_PATTERN_LENGTH } from "./end-hashes.ts";
 
 interface Pattern<Entry> {
   readonly prefix: string;
@@ -156,47 +151,6 @@ function findMatch<Entry>(
   key: string,
 ): Pattern<Entry> | undefined {
   return patterns.find(({ prefix, suffix }) => key.startsWith(prefix) && key.endsWith(suffix));
-}
-
-/** FNV-1a over code units. Clients send keys but cannot add patterns, so a key made to collide costs one comparison. */
-const HASH_START = 0x811c9dc5 | 0;
-const HASH_PRIME = 0x01000193;
-
-/**
- * At the index n: the hash of the first n, or the last n, characters of a key. One pass over a key thus serves all
- * shapes. Hashing a slice for each shape took three to eight times as long among 36 shapes.
- */
-interface EndHashes {
-  readonly prefixes: Int32Array;
-  readonly suffixes: Int32Array;
-}
-
-const sharedHashes: EndHashes = {
-  prefixes: new Int32Array(MAX_PATTERN_LENGTH + 1).fill(HASH_START),
-  suffixes: new Int32Array(MAX_PATTERN_LENGTH + 1).fill(HASH_START),
-};
-
-/** For speed, every call returns the same object. So the result is valid only until the next call. */
-function hashEnds(key: string, maxPrefixLength: number, maxSuffixLength: number): EndHashes {
-  const { prefixes, suffixes } = sharedHashes;
-  const { length } = key;
-  let hash = HASH_START;
-  for (let count = 1; count <= maxPrefixLength && count <= length; count += 1) {
-    hash = Math.imul(hash ^ key.charCodeAt(count - 1), HASH_PRIME);
-    prefixes[count] = hash;
-  }
-
-  hash = HASH_START;
-  for (let count = 1; count <= maxSuffixLength && count <= length; count += 1) {
-    hash = Math.imul(hash ^ key.charCodeAt(length - count), HASH_PRIME);
-    suffixes[count] = hash;
-  }
-  return sharedHashes;
-}
-
-/** Returns the hash under which a shape would have the pattern for the key with these ends. */
-function hashFor({ prefixLength, suffixLength }: Shape<unknown>, ends: EndHashes): number {
-  return Math.imul(ends.prefixes[prefixLength]!, HASH_PRIME) ^ ends.suffixes[suffixLength]!;
 }
 
 /** @throws TidegateError INVALID_OPTION naming `field`, if it is not a key, an IP range or a pattern. */

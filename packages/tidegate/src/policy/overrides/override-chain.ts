@@ -1,9 +1,9 @@
 // Turns overrides, as they are written, into the entries of an OverrideTable. One key or pattern can have a chain of
 // them, such as a block until noon and then the plan "pro". Each applies when the one before it has ended.
 
-import { canonicalKey } from "../../options/address-ranges.ts";
 import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
+import { canonicalKey } from "../../options/range-notation.ts";
 import type { OverrideOptions } from "../policy-options.ts";
 import type { OverrideEffects, SharedEffect } from "./override-effects.ts";
 import { readOverride } from "./overrides.ts";
@@ -73,7 +73,7 @@ function frozenCopy(override: OverrideOptions): OverrideOptions {
   if (Object.isFrozen(override)) return override;
 
   const limits = override.limits?.map((limit) => ({ ...limit }));
-  return Object.freeze({ ...override, ...(limits && { limits }) });
+  return Object.freeze(limits === undefined ? { ...override } : { ...override, limits });
 }
 
 /** Returns an entry and its successors. */

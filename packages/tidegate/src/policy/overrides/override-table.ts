@@ -4,9 +4,9 @@
 //
 // One key or pattern can have a chain of overrides, such as a block until noon and then the plan "pro".
 
-import { canonicalKey } from "../../options/address-ranges.ts";
 import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
+import { canonicalKey } from "../../options/range-notation.ts";
 import { LargeMap } from "../../platform/large-map.ts";
 import { couldAllow, type LimitSet } from "../limit-set.ts";
 import type { Policy } from "../policy.ts";

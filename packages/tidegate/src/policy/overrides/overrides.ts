@@ -5,8 +5,8 @@ import { readInstant } from "../../options/instant.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { readLimits } from "../named-limits.ts";
-import { stringifyLimits } from "../plans.ts";
 import type { OverrideOptions } from "../policy-options.ts";
+import { stringifyLimits } from "../request-limits.ts";
 import { validatePattern } from "./key-patterns.ts";
 
 const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
