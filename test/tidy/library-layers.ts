@@ -165,6 +165,7 @@ export const LAYERS: readonly Layer[] = [
       "create-limiter.ts",
       "runtime/",
       "middleware/core/options/options.ts",
+      "middleware/core/options/settings.ts",
       "middleware/core/misuse.ts",
     ],
     packages: [],

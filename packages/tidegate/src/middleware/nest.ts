@@ -204,14 +204,12 @@ function isRateLimitGuard(guard: unknown): boolean {
   return guard === RateLimitGuard || instance instanceof RateLimitGuard;
 }
 
-/** Defines the provider ROUTE_CHECKS. The application's `useFactory` returns the module's options. */
-function provideRouteChecks({
-  inject,
-  useFactory,
-  globalGuard,
-}: Required<
+type FactorySettings = Required<
   Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> & GuardPlacement
->): FactoryProvider {
+>;
+
+/** Defines the provider ROUTE_CHECKS. The application's `useFactory` returns the module's options. */
+function provideRouteChecks({ inject, useFactory, globalGuard }: FactorySettings): FactoryProvider {
   async function create(
     modules: ModulesContainer,
     config: ApplicationConfig,

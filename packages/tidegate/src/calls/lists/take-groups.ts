@@ -5,7 +5,7 @@
 // No limit is ever exceeded this way, but units that await their refund may cause other requests to be denied.
 
 import { TidegateError } from "../../errors.ts";
-import { denies, recordDecisions } from "../../ports/parts.ts";
+import { denies, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
 import type { Command, Group, Outcome, TakeOptions } from "../../ports/store.ts";
 import type { AnsweredGroup } from "./groups.ts";
 import { undoGroups } from "./undo-groups.ts";
@@ -79,7 +79,7 @@ function mustAskEveryGroup(options: TakeOptions): boolean {
  * no record that could show this, and sets `isOnce` to false instead.
  */
 function mayBeRetry(options: TakeOptions): boolean {
-  return hasIdempotencyKey(options) || options.isOnce === false;
+  return mayBeRecorded(options) || options.isOnce === false;
 }
 
 function needsRollback(allParts: Group, errors: readonly unknown[], options: TakeOptions): boolean {
@@ -87,13 +87,8 @@ function needsRollback(allParts: Group, errors: readonly unknown[], options: Tak
   if (allParts.some(denies)) return true;
 
   // After a failure, a retry under the same id charges only the groups that are missing. Keep the others for it.
-  const canRetry = hasIdempotencyKey(options) && !errors.some(isIdConflict);
+  const canRetry = mayBeRecorded(options) && !errors.some(isIdConflict);
   return errors.length > 0 && !canRetry;
-}
-
-/** Whether the answer is recorded under an id that the caller chose. An id that we have generated is `fresh`. */
-function hasIdempotencyKey({ record }: TakeOptions): boolean {
-  return record?.fresh === false;
 }
 
 /** Whether a store rejected the id because a different request has used it. No retry can succeed after that. */

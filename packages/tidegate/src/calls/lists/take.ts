@@ -5,7 +5,7 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
-import { isPlainTake, recordDecisions } from "../../ports/parts.ts";
+import { isPlainTake, mayBeRecorded, recordDecisions } from "../../ports/parts.ts";
 import type { CallPart, Group, Outcome, Part, TakeOptions } from "../../ports/store.ts";
 import { splitAndRun } from "./groups.ts";
 import { takeGroups } from "./take-groups.ts";
@@ -16,14 +16,12 @@ export function take(parts: CallPart[], options: TakeOptions): Awaitable<Outcome
 
   // The answer under a caller's id is recorded with the first part. A retry must find it there, even if it lists its
   // requests in another order.
-  const { record } = options;
-  const hasCallersId = record !== undefined && !record.fresh;
-  if (hasCallersId) parts.sort(byPolicyAndKey);
+  if (mayBeRecorded(options)) parts.sort(byPolicyAndKey);
 
   return splitAndRun(parts, (groups) => {
     if (groups.length === 1) {
       const group = groups[0]!;
-      const receiptUs = record?.ttlUs ?? 0;
+      const receiptUs = options.record?.ttlUs ?? 0;
       const answer = group[0]!.store.run({ kind: "take", parts: group, receiptUs, ...options });
       return andThen(answer, (outcome) => [recordDecisions(group, outcome)]);
     }

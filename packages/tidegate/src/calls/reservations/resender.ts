@@ -6,12 +6,13 @@
 
 import type { Decision } from "../../decisions/decision.ts";
 import { isUnavailable } from "../../errors.ts";
-import type { CheckRequest, Held, Settlement } from "../../limiter.ts";
+import type { Held, Settlement } from "../../limiter.ts";
 import { requestsOf, toRequestList } from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { holdsNothing } from "./holdings.ts";
+import { estimateBytes } from "./pending-size.ts";
 
 const ROUND_PAUSE_MS = 500;
 /** The number of settlements that are sent at once. */
@@ -20,12 +21,6 @@ const BATCH_SIZE = 100;
 const DEFAULT_TTL_MS = 60_000;
 
 const DEFAULT_MAX_BYTES = 32 * 1024 * 1024;
-/** The memory for the settlement of one request with eight units, without its strings. */
-const REQUEST_BYTES = 2_400;
-/** The memory for each limit that a request brings itself. */
-const LIMIT_BYTES = 3_000;
-/** The memory for each character of a request's strings. */
-const CHARACTER_BYTES = 4;
 
 const SETTLEMENT_LOST: Warning = {
   code: "TIDEGATE_SETTLEMENT_LOST",
@@ -53,9 +48,9 @@ export class Resender {
   /** By the name of the reservation, in the order of the next round. */
   readonly #pending = new Map<string, PendingSettlement>();
   #pendingBytes = 0;
-  /** Cancels the timer of the next round. It stays set while that round runs, so that no second one is planned. */
-  #cancelRound: (() => void) | undefined;
-  #isClosed = false;
+  /** "retrying" lasts from the first failure until a round has left nothing pending. Only one round runs at a time. */
+  #state: "idle" | "retrying" | "closed" = "idle";
+  #cancelNextRound: (() => void) | undefined;
 
   constructor(options: ResenderOptions) {
     this.#options = options;
@@ -89,8 +84,8 @@ export class Resender {
 
   /** Gives the pending settlements a last try. */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#cancelRound?.();
+    this.#state = "closed";
+    this.#cancelNextRound?.();
 
     await this.#runRound();
     if (this.#pending.size > 0) this.#options.warn(SETTLEMENT_LOST);
@@ -116,20 +111,24 @@ export class Resender {
     const { clock, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
     const requests = toRequestList(requestsOf(held));
     const bytes = requests.reduce((sum, request) => sum + estimateBytes(request), 0);
-    if (this.#isClosed || this.#pendingBytes + bytes > maxBytes) return false;
+    if (this.#state === "closed" || this.#pendingBytes + bytes > maxBytes) return false;
 
     const expiresAtUs = clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
     this.#pending.set(name, { send, expiresAtUs, bytes });
     this.#pendingBytes += bytes;
-    this.#cancelRound ??= this.#planRound();
+    if (this.#state === "idle") this.#planRound();
     return true;
   }
 
-  #planRound(): () => void {
-    return this.#options.timer.after(ROUND_PAUSE_MS, async () => {
+  #planRound(): void {
+    this.#state = "retrying";
+    this.#cancelNextRound = this.#options.timer.after(ROUND_PAUSE_MS, async () => {
       await this.#runRound();
-      const needsAnother = this.#pending.size > 0 && !this.#isClosed;
-      this.#cancelRound = needsAnother ? this.#planRound() : undefined;
+      if (this.#state === "closed") return;
+
+      this.#state = "idle";
+      this.#cancelNextRound = undefined;
+      if (this.#pending.size > 0) this.#planRound();
     });
   }
 
@@ -170,12 +169,6 @@ export class Resender {
     this.#pendingBytes -= this.#pending.get(name)?.bytes ?? 0;
     this.#pending.delete(name);
   }
-}
-
-/** Counts every string of the request, because the caller controls their length, even that of an unknown unit. */
-function estimateBytes({ policy, key, cost, plan, limits }: CheckRequest): number {
-  const characters = JSON.stringify([policy, key, cost, plan, limits]).length;
-  return REQUEST_BYTES + CHARACTER_BYTES * characters + LIMIT_BYTES * (limits?.length ?? 0);
 }
 
 /** Identifies a reservation. Its id alone is unique only for one policy and key. */

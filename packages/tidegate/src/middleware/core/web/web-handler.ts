@@ -71,10 +71,12 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       const result = await guard.decide(request, exchange);
       if (result === "gone") return new Response(null, { status: CLIENT_GONE });
 
-      const response =
-        result === "proceed"
-          ? await next()
-          : ((await onDenied?.(request, result, next)) ?? denialResponse(request, result));
+      let response: Response;
+      if (result === "proceed") {
+        response = await next();
+      } else {
+        response = (await onDenied?.(request, result, next)) ?? denialResponse(request, result);
+      }
 
       // After an upgrade to WebSocket, a handler of Bun returns nothing.
       if (response === undefined) {
