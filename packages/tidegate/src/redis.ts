@@ -60,8 +60,10 @@ export function redisStore(options: RedisStoreOptions): Store {
     hasHashTag: valid.hashTag !== undefined,
     connect: () => createCommands(options),
     listen(telemetry) {
-      store.attach(telemetry);
-      return () => store.detach(telemetry);
+      // `store` may be replaced before the listener stops.
+      const attached = store;
+      attached.attach(telemetry);
+      return () => attached.detach(telemetry);
     },
   };
 
