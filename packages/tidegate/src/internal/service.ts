@@ -7,7 +7,7 @@
 export { contextOf } from "../calls/call-context.ts";
 export { countCheckSteps, withDefaultTimeout } from "../calls/default-timeout.ts";
 export { buildServiceGrant } from "../calls/grants.ts";
-export { resetInStore, validateReset } from "../calls/key-changes.ts";
+export { resetInStore, validateReset } from "../calls/key-reset.ts";
 export { chargeAfterwards, peekBeforeCharge } from "../calls/pay-later.ts";
 export { resolve } from "../calls/requests/resolve-request.ts";
 export { rememberedChoice } from "../calls/usage/usage.ts";

@@ -1,0 +1,113 @@
+// Limiter.reset(): clears the counts of one key, or one of its limits.
+//
+// A key has a counter, or part, for each unit of its limits, such as requests and tokens. A store converts a key's
+// counts to the limits of each command. So a reset that leaves any count behind must use the limits of the key's last
+// charge, which may differ from those that the request names.
+
+import { TidegateError } from "../errors.ts";
+import type { KeyRequest, Limiter, ResetOptions } from "../limiter.ts";
+import { show } from "../options/problem.ts";
+import { requestError } from "../policy/request.ts";
+import type { CallPart, Outcome } from "../ports/store.ts";
+import { type CallContext, contextOf } from "./call-context.ts";
+import {
+  changeAllUnits,
+  createPartsToChange,
+  findPartsOfLastCharge,
+  withoutCost,
+} from "./key-changes.ts";
+import { createKeyParts, type PartList } from "./requests/parts.ts";
+import type { Resolved } from "./requests/resolve-request.ts";
+import { readKey } from "./usage/usage.ts";
+
+/** See Limiter.reset(). Returns the store's answer for each part that it has cleared. */
+export async function reset(
+  context: CallContext,
+  request: KeyRequest,
+  options: ResetOptions,
+): Promise<Outcome[]> {
+  const asked = createPartsToChange(context, request);
+  const resolved = asked.requests[0]!;
+  validateResetOptions(resolved, options, resolved.entry.coordination);
+
+  const { limit, previous } = options;
+  if (limit !== undefined) {
+    const { part, index } = await findLimit(asked, limit);
+    const command = { kind: "reset", part: withoutCost(part), only: index, previous } as const;
+    return [await part.store.run(command)];
+  }
+
+  // A reset usually leaves no count behind, so any limits will do. But unless `previous` is set, a calendar window may
+  // keep last month's total, which must stay under the limits of its charge.
+  const mayLeaveCount = hasCalendarWindow(resolved) && !previous;
+  const list = mayLeaveCount ? await findPartsOfLastCharge(asked) : asked;
+  return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
+}
+
+/** Like `limiter.reset`, for the service: rejects with STORE_UNAVAILABLE if only this node's fallback was cleared. */
+export async function resetInStore(
+  limiter: Limiter,
+  request: KeyRequest,
+  options: ResetOptions = {},
+): Promise<void> {
+  const outcomes = await reset(contextOf(limiter), request, options);
+  if (outcomes.some(({ decision }) => decision.source === "fallback")) {
+    throw new TidegateError("STORE_UNAVAILABLE", "the store did not confirm the reset");
+  }
+}
+
+/**
+ * Rejects if `reset` would reject these options, and changes nothing.
+ * @param coordination that of the nodes that will run the reset.
+ */
+export async function validateReset(
+  limiter: Limiter,
+  request: KeyRequest,
+  options: ResetOptions,
+  coordination: string,
+): Promise<void> {
+  const asked = createKeyParts(contextOf(limiter), request, { withFixed: true });
+  validateResetOptions(asked.requests[0]!, options, coordination);
+  if (options.limit !== undefined) await findLimit(asked, options.limit);
+}
+
+function validateResetOptions(
+  { target }: Resolved,
+  { limit, previous = false }: ResetOptions,
+  coordination: string,
+): void {
+  if (typeof previous !== "boolean") throw requestError("previous", "true or false", previous);
+  if (coordination !== "gossip") return;
+
+  const expected = 'left out under "gossip", whose nodes share only resets of all current counts';
+  if (limit !== undefined) {
+    throw requestError("limit", expected, limit, "raise that limit with an override");
+  }
+  if (previous && target.limits.limits.some(({ keepsPrevious }) => keepsPrevious)) {
+    throw requestError("previous", expected, previous, "the total expires with the current period");
+  }
+}
+
+/** Whether the key's limits, or those of any unit of its policy, have a calendar window. */
+function hasCalendarWindow({ entry, target }: Resolved): boolean {
+  const limits = [target.limits, ...entry.units.values()].flatMap((set) => set.limits);
+  return limits.some(({ algorithm }) => algorithm === "calendar-window");
+}
+
+/** Finds one of the limits that `usage` shows. Returns its part, and its index among the limits of that. */
+async function findLimit(
+  asked: PartList,
+  nameOrId: string,
+): Promise<{ part: CallPart; index: number }> {
+  const { list } = await readKey(asked);
+  const { parts } = list.requests[0]!;
+
+  for (const part of parts) {
+    const { limits, limitNames } = part.policy;
+    const index = limits.findIndex(({ id }, at) => id === nameOrId || limitNames[at] === nameOrId);
+    if (index >= 0) return { part, index };
+  }
+
+  const ids = parts.flatMap(({ policy }) => policy.limits.map(({ id }) => show(id)));
+  throw requestError("limit", `one of the key's limits (${ids.join(", ")})`, nameOrId);
+}
