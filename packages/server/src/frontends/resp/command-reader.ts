@@ -42,6 +42,8 @@ export class CommandReader {
   #argv: string[] = [];
   /** The number of strings that its header has announced; 0 between commands. */
   #expectedStrings = 0;
+  /** The length of the next string, once its header has been consumed. */
+  #expectedBytes: number | undefined;
   #consumedBytes = 0;
 
   get isEmpty(): boolean {
@@ -85,29 +87,27 @@ export class CommandReader {
     // Like Redis, skip empty lines: redis-cli --pipe sends one.
     while (this.#input[this.#offset] === CR || this.#input[this.#offset] === LF) this.#offset += 1;
 
-    const lineEnd = this.#findHeaderEnd(ARRAY);
-    if (lineEnd === undefined) return undefined;
-
-    const count = this.#parseHeader(lineEnd);
+    const count = this.#takeHeader(ARRAY);
+    if (count === undefined) return undefined;
     if (count === 0 || count > MAX_ARGUMENTS) {
       throw new ProtocolError(`a command must have 1 to ${MAX_ARGUMENTS} parts`);
     }
-    this.#consumeUpTo(lineEnd + CRLF_BYTES);
     return count;
   }
 
   /** Consumes a string such as "$2\r\nhi\r\n", if it is complete. */
   #takeBulkString(): string | undefined {
-    const lineEnd = this.#findHeaderEnd(BULK);
-    if (lineEnd === undefined) return undefined;
+    this.#expectedBytes ??= this.#takeHeader(BULK);
+    if (this.#expectedBytes === undefined) return undefined;
+    if (this.#consumedBytes + this.#expectedBytes > MAX_COMMAND_BYTES) throw tooLarge();
 
-    const start = lineEnd + CRLF_BYTES;
-    const end = start + this.#parseHeader(lineEnd);
-    if (this.#consumedBytes + end - this.#offset > MAX_COMMAND_BYTES) throw tooLarge();
+    const start = this.#offset;
+    const end = start + this.#expectedBytes;
     if (end + CRLF_BYTES > this.#input.length) return undefined;
     if (this.#input[end] !== CR || this.#input[end + 1] !== LF) throw malformed();
 
     this.#consumeUpTo(end + CRLF_BYTES);
+    this.#expectedBytes = undefined;
     return this.#decode(start, end);
   }
 
@@ -131,27 +131,24 @@ export class CommandReader {
     this.#offset = end;
   }
 
-  /** Validates the header at the offset: a type, digits and CRLF. Returns the index of its CR, if it is complete. */
-  #findHeaderEnd(type: number): number | undefined {
+  /** Consumes a header, which is a type, digits and CRLF, if it is complete. Returns its number. */
+  #takeHeader(type: number): number | undefined {
     const input = this.#input;
     const firstDigit = this.#offset + 1;
     if (this.#offset < input.length && input[this.#offset] !== type) throw malformed();
 
+    let number = 0;
     for (let index = firstDigit; index + 1 < input.length; index += 1) {
       const byte = input[index]!;
-      if (byte === CR && input[index + 1] === LF && index > firstDigit) return index;
+      if (byte === CR && input[index + 1] === LF && index > firstDigit) {
+        this.#consumeUpTo(index + CRLF_BYTES);
+        return number;
+      }
       if (byte < ZERO || byte > ZERO + 9) throw malformed();
       if (index - firstDigit >= MAX_LENGTH_DIGITS) throw tooLarge();
+      number = number * 10 + (byte - ZERO);
     }
     return undefined;
-  }
-
-  #parseHeader(lineEnd: number): number {
-    let number = 0;
-    for (let index = this.#offset + 1; index < lineEnd; index += 1) {
-      number = number * 10 + (this.#input[index]! - ZERO);
-    }
-    return number;
   }
 
   #decode(start: number, end: number): string {

@@ -1,5 +1,7 @@
 // One connection of a Redis client. It runs commands in batches and sends their replies in order. While a batch waits
 // for the store, or the client does not read, it receives nothing more: that bounds its memory.
+//
+// The cycle is #receive -> #runBatch -> #send -> #continue, which runs the next batch or waits for input again.
 
 import type { Socket } from "node:net";
 import { show } from "tidegate/internal/options";
@@ -51,7 +53,10 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
   readonly #transaction = new Transaction();
   #credentials: { readonly authorization?: string } = {};
   #lifecycle: Lifecycle = "open";
-  /** True from the end of a batch until the connection has nothing left to do but wait for input. */
+  /**
+   * Whether the cycle goes on without new input: a batch waits for the store, for the client to read, or for its turn.
+   * Meanwhile, input is only buffered, and a shutdown is left to #continue.
+   */
   #isBusy = false;
   /** A command that has been read, but must wait for the next batch. A command is its name and its arguments. */
   #deferred: string[] | undefined;
@@ -120,6 +125,24 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
   #runBatch(): void {
     if (!this.#socket.writable) return;
 
+    const replies = this.#startCommands();
+    this.#isBusy = true;
+
+    if (replies.every(isReady)) {
+      this.#send(replies.join(""));
+      this.#continue(this.#deferred === undefined ? "wait for input" : "run next batch");
+      return;
+    }
+
+    Promise.all(replies).then((settled) => {
+      this.#send(settled.join(""));
+      // More input may have arrived in the meantime.
+      this.#continue("run next batch");
+    });
+  }
+
+  /** Starts commands until the input runs out, or one must wait for the next batch. Returns their replies in order. */
+  #startCommands(): RespReply[] {
     const replies: RespReply[] = [];
     let nameInFlight: string | undefined;
     this.#batchBytes = 0;
@@ -135,31 +158,27 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
       if (argv === undefined) break;
 
       if (replies.length === MAX_BATCH || this.#mustWait(argv, nameInFlight)) {
-        this.#deferred = argv;
-        this.#batchBytes += estimateMemory(argv);
+        this.#defer(argv);
         break;
       }
 
       const reply = this.#run(argv);
       replies.push(reply);
-      this.#connection.addCost(CALL_COST);
-      if (typeof reply !== "string") {
-        nameInFlight = argv[0];
-        this.#batchBytes += PENDING_BYTES + estimateMemory(argv);
-      }
+      this.#account(argv, reply);
+      if (!isReady(reply)) nameInFlight = argv[0];
     }
+    return replies;
+  }
 
-    this.#isBusy = true;
-    if (nameInFlight === undefined) {
-      this.#send(replies.join(""));
-      this.#continue(this.#deferred === undefined ? "wait for input" : "run next batch");
-    } else {
-      Promise.all(replies).then((settled) => {
-        this.#send(settled.join(""));
-        // More input may have arrived in the meantime.
-        this.#continue("run next batch");
-      });
-    }
+  #defer(argv: string[]): void {
+    this.#deferred = argv;
+    this.#batchBytes += estimateMemory(argv);
+  }
+
+  /** Every command costs processor time. One that waits for the store also holds memory. */
+  #account(argv: readonly string[], reply: RespReply): void {
+    this.#connection.addCost(CALL_COST);
+    if (!isReady(reply)) this.#batchBytes += PENDING_BYTES + estimateMemory(argv);
   }
 
   /** @throws ProtocolError if the input is not a command. */
@@ -180,7 +199,7 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
     const context = this.#context;
     try {
       const reply = this.#dispatch(argv);
-      if (typeof reply === "string") return reply;
+      if (isReady(reply)) return reply;
 
       context.inFlight += 1;
       const finish = (text: string) => {
@@ -252,4 +271,9 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
       socket.once("close", cancelLinger);
     });
   }
+}
+
+/** A reply is a promise while its command is in flight, that is, waits for the store. */
+function isReady(reply: RespReply): reply is string {
+  return typeof reply === "string";
 }
