@@ -1,15 +1,12 @@
-// Makes the Envoy frontend behave like envoyproxy/ratelimit: its errors, metadata and metrics, /json and
-// /healthcheck.
-//
-// It extends what other frontends serve, so its place in their order matters. It must open after Envoy's frontend,
-// whose service it changes, and before those of HTTP and gRPC, which read the routes and services when they open.
+// Envoy's frontend as envoyproxy/ratelimit has it: with its errors, metadata and metrics, /json and /healthcheck.
 
 import { withoutOverlap } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { Configuration } from "../../configuration.ts";
-import {
-  type AnsweredRequest,
-  RateLimitService,
+import { openEnvoy } from "../../frontends/envoy/envoy-frontend.ts";
+import type {
+  AnsweredRequest,
+  ResponseExtension,
 } from "../../frontends/envoy/rate-limit-service.ts";
 import type { FrontendContext, OpenFrontend } from "../../frontends/frontend.ts";
 import { createServer } from "../../frontends/http/http-server.ts";
@@ -19,43 +16,47 @@ import { listen } from "../../net/tcp-server.ts";
 import { METRICS_TYPE } from "../../telemetry/exposition.ts";
 import { createJsonRoute } from "./json-route.ts";
 import { metadataWriter } from "./messages.ts";
-import { RuleMetrics } from "./rule-metrics.ts";
+import type { RuleMetrics } from "./rule-metrics.ts";
 import type { RatelimitOptions } from "./variables.ts";
 
 /** Created once, because a stack trace takes longer than a decision. */
 const NO_REDIS = new ProblemError("store-unavailable", "Redis does not answer.");
 
-/** Returns the port for Prometheus, or undefined if that is off. The rest is served on the other frontends' ports. */
+/** Opens in the place of Envoy's frontend, and serves on the ports of gRPC and HTTP. */
 export async function openRatelimit(
   context: FrontendContext,
   { envoy }: Configuration,
-  { health, prometheus, sendsMetadata, headers }: RatelimitOptions,
-): Promise<OpenFrontend | undefined> {
-  const { grpcServices, httpRoutes } = context;
-  const service = grpcServices.find((grpcService) => grpcService instanceof RateLimitService);
-  if (service === undefined) throw new Error("the Envoy frontend must open first");
-  const metrics =
-    prometheus === undefined ? undefined : new RuleMetrics(envoy?.fileDefaults?.nearLimit);
-
-  service.numberHeaders = headers;
-  service.extension = (message) => {
-    // The message is valid only now, so the metadata is prepared before the limiter decides.
-    const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
-    return (response, answered) => {
-      const hasFailed = hasStoreFailed(answered);
-      metrics?.count(answered, hasFailed);
-      if (hasFailed) throw NO_REDIS;
-      return addMetadata?.(response, answered) ?? response;
-    };
-  };
+  options: RatelimitOptions,
+  metrics: RuleMetrics | undefined,
+): Promise<OpenFrontend<Configuration>> {
+  if (envoy === undefined) throw new Error("the section envoy must be set");
+  const frontend = await openEnvoy(context, envoy, createExtension(options, metrics));
+  const { rateLimits } = frontend;
 
   // Clients ask gRPC health for a service of this name. It needs no methods.
-  grpcServices.push({ name: "ratelimit", protoFile: service.protoFile, methods: {} });
-  httpRoutes["/json"] = createJsonRoute(service, context);
-  httpRoutes["/healthcheck"] = createHealthRoute(context, health);
+  context.grpcServices.push({ name: "ratelimit", protoFile: rateLimits.protoFile, methods: {} });
+  context.httpRoutes["/json"] = createJsonRoute(rateLimits, context);
+  context.httpRoutes["/healthcheck"] = createHealthRoute(context, options.health);
+  return frontend;
+}
 
-  if (prometheus === undefined || metrics === undefined) return undefined;
-  return servePrometheus(context, metrics, prometheus);
+function createExtension(
+  { sendsMetadata, headers }: RatelimitOptions,
+  metrics: RuleMetrics | undefined,
+): ResponseExtension {
+  return {
+    numberHeaders: headers,
+    prepare(message) {
+      const addMetadata = sendsMetadata ? metadataWriter(message) : undefined;
+
+      return function finish(response, answered) {
+        const hasFailed = hasStoreFailed(answered);
+        metrics?.count(answered, hasFailed);
+        if (hasFailed) throw NO_REDIS;
+        return addMetadata?.(response, answered) ?? response;
+      };
+    },
+  };
 }
 
 /**
@@ -82,7 +83,8 @@ function createHealthRoute(
   });
 }
 
-async function servePrometheus(
+/** Opens a port with the metrics of the service and of the rules. */
+export async function openPrometheus(
   context: FrontendContext,
   rules: RuleMetrics,
   { path = "/metrics", ...address }: NonNullable<RatelimitOptions["prometheus"]>,

@@ -9,7 +9,8 @@ import type { Secure } from "../../net/tcp-server.ts";
 import type { FrontendList } from "../../service.ts";
 import { CommandError, type Context } from "../context.ts";
 import { serve } from "../serve/serve.ts";
-import { openRatelimit } from "./ratelimit-frontend.ts";
+import { openPrometheus, openRatelimit } from "./ratelimit-frontend.ts";
+import { RuleMetrics } from "./rule-metrics.ts";
 import { type RatelimitOptions, translateVariables } from "./variables.ts";
 
 export function ratelimit(
@@ -31,22 +32,56 @@ export function ratelimit(
   });
 }
 
-/** Returns the usual frontends, each with its own host and TLS. The frontend of this command follows Envoy's. */
-function buildFrontends(options: RatelimitOptions): FrontendList {
-  // The name of a frontend labels its address, and this one's address is that for Prometheus.
-  const extra: FrontendList[number] = [
-    "prometheus",
-    { open: (context, settings) => openRatelimit(context, settings, options) },
-  ];
+type NamedFrontend = FrontendList[number];
 
-  return NAMED_FRONTENDS.flatMap(([name, frontend]): FrontendList => {
-    function open(context: FrontendContext, settings: Configuration) {
-      const secure = chooseTls(name, context.secure, settings, options);
-      const host = options.hosts?.[name] ?? settings.host;
-      return frontend.open({ ...context, secure }, { ...settings, host });
-    }
-    return name === "envoy" ? [[name, { open }], extra] : [[name, { open }]];
-  });
+function buildFrontends(options: RatelimitOptions): FrontendList {
+  return NAMED_FRONTENDS.flatMap(([name, frontend]) =>
+    name === "envoy" ? replaceEnvoy(options) : [withHostAndTls([name, frontend], options)],
+  );
+}
+
+/** Returns this command's version of Envoy's frontend, and the port for Prometheus if that is on. */
+function replaceEnvoy(options: RatelimitOptions): FrontendList {
+  const { prometheus } = options;
+  if (prometheus === undefined) {
+    return [
+      [
+        "envoy",
+        { open: (context, settings) => openRatelimit(context, settings, options, undefined) },
+      ],
+    ];
+  }
+
+  // One frontend counts and the other reads. The settings for the metrics are known only when they open.
+  let metrics: RuleMetrics | undefined;
+  function sharedMetrics({ envoy }: Configuration): RuleMetrics {
+    metrics ??= new RuleMetrics(envoy?.fileDefaults?.nearLimit);
+    return metrics;
+  }
+
+  return [
+    [
+      "envoy",
+      {
+        open: (context, settings) =>
+          openRatelimit(context, settings, options, sharedMetrics(settings)),
+      },
+    ],
+    [
+      "prometheus",
+      { open: (context, settings) => openPrometheus(context, sharedMetrics(settings), prometheus) },
+    ],
+  ];
+}
+
+/** envoyproxy/ratelimit has a host and TLS for each port, whereas Tidegate has them once for all. */
+function withHostAndTls([name, frontend]: NamedFrontend, options: RatelimitOptions): NamedFrontend {
+  function open(context: FrontendContext, settings: Configuration) {
+    const secure = chooseTls(name, context.secure, settings, options);
+    const host = options.hosts?.[name] ?? settings.host;
+    return frontend.open({ ...context, secure }, { ...settings, host });
+  }
+  return [name, { open }];
 }
 
 /** GRPC_SERVER_USE_TLS secures only the gRPC port. Without it, TLS is as the configuration file sets it. */

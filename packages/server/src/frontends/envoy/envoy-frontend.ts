@@ -15,6 +15,7 @@ import {
 } from "./envoy-settings.ts";
 import { completeEnvoy } from "./imported-limits.ts";
 import { describeQuotas, findQuotaWarnings } from "./quota/quota-rules.ts";
+import type { RateLimitService, ResponseExtension } from "./rate-limit-service.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
 
 export const envoyFrontend: Frontend<typeof envoySchema> = {
@@ -55,14 +56,20 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
   },
 
   async open(context, { envoy }) {
-    return envoy === undefined ? undefined : openServices(context, envoy);
+    return envoy === undefined ? undefined : openEnvoy(context, envoy);
   },
 };
 
-async function openServices(
+interface OpenEnvoy extends OpenFrontend<EnvoySettings & CommonSettings> {
+  readonly rateLimits: RateLimitService;
+}
+
+/** Adds both services to the gRPC port. */
+export async function openEnvoy(
   context: FrontendContext,
   envoy: EnvoySection,
-): Promise<OpenFrontend<EnvoySettings & CommonSettings>> {
+  extension?: ResponseExtension,
+): Promise<OpenEnvoy> {
   const { RateLimitService } = await import("./rate-limit-service.ts");
   const { QuotaService } = await import("./quota/quota-service.ts");
 
@@ -71,7 +78,7 @@ async function openServices(
   const isWaitingForXds = () => (xds === undefined ? envoy.xds !== undefined : xds.isWaiting);
 
   const quotas = new QuotaService(context, envoy);
-  const rateLimits = new RateLimitService(context, envoy, isWaitingForXds);
+  const rateLimits = new RateLimitService(context, envoy, { isWaitingForXds, extension });
   context.grpcServices.push(rateLimits, quotas);
 
   // The node is not ready until xDS has been tried. In a rolling update, it would otherwise get calls before its
@@ -79,8 +86,10 @@ async function openServices(
   const releaseReadiness = envoy.xds ? context.node.readiness.hold() : () => undefined;
 
   return {
+    rateLimits,
     start(amend) {
-      const keepsExtras = rateLimits.extension !== undefined;
+      // Only an extension reads the rules' settings for metrics and metadata.
+      const keepsExtras = extension !== undefined;
       xds = new XdsLimits({ ...context, keepsExtras, releaseReadiness }, amend);
       xds.follow(envoy.xds);
     },

@@ -1,7 +1,8 @@
 // envoy.service.ratelimit.v3.RateLimitService: Envoy sends the descriptors of a request, and gets a verdict on each.
+// Here, an "rpc" is that exchange with Envoy, and a "call" is what one descriptor asks of the limiter.
 //
 // After a gRPC error, Envoy allows the request by default. So any fault that Envoy's client could cause is answered
-// with a denial. Only a ProblemError becomes a gRPC error: a wrong token or permission, or a call before xDS has sent
+// with a denial. Only a ProblemError becomes a gRPC error: a wrong token or permission, or an rpc before xDS has sent
 // limits.
 
 import {
@@ -60,35 +61,44 @@ export interface AnsweredRequest {
 /** Returns the response to send instead of the given one. It may throw a ProblemError. */
 type FinishResponse = (response: Buffer, answered: AnsweredRequest) => Buffer;
 
+/** Changes the responses. With it, `tidegate ratelimit` imitates envoyproxy/ratelimit. */
+export interface ResponseExtension {
+  readonly numberHeaders: NumberHeaders | undefined;
+  /** Receives each message of a known domain before it is decided, because the bytes are valid only until then. */
+  prepare(message: Buffer): FinishResponse;
+}
+
+interface RateLimitServiceOptions {
+  /** Whether a control plane has yet to send its first limits. */
+  readonly isWaitingForXds: () => boolean;
+  readonly extension: ResponseExtension | undefined;
+}
+
 export class RateLimitService implements GrpcService {
   readonly name = SERVICE;
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
   readonly methods: GrpcService["methods"] = {
     [METHOD]: {
       kind: "unary",
-      handle: (message, call) => this.#handle(message, call),
+      handle: (message, rpc) => this.#handle(message, rpc),
       rejected: (reason) => this.#misses.rejected(reason),
       fallback: (reason) => this.#denyUndecided(reason),
     },
   };
 
-  // `tidegate ratelimit` sets these two before the service starts, to imitate envoyproxy/ratelimit.
-  /** Receives each message of a known domain before it is decided, because the bytes are valid only until then. */
-  extension?: (message: Buffer) => FinishResponse;
-  numberHeaders: NumberHeaders | undefined;
-
   readonly #context: FrontendContext;
   readonly #isWaitingForXds: () => boolean;
+  readonly #extension: ResponseExtension | undefined;
   readonly #misses: Misses;
   readonly #defaultOptions: AskOptions;
   readonly #optionsByTimeout = new Map<number, AskOptions>();
   readonly #observeDuration: (durationMs: number) => void;
   #domains: ReadonlyMap<string, IndexedDomain>;
 
-  /** @param isWaitingForXds whether a control plane has yet to send its first limits. */
-  constructor(context: FrontendContext, envoy: EnvoySection, isWaitingForXds: () => boolean) {
+  constructor(context: FrontendContext, envoy: EnvoySection, options: RateLimitServiceOptions) {
     this.#context = context;
-    this.#isWaitingForXds = isWaitingForXds;
+    this.#isWaitingForXds = options.isWaitingForXds;
+    this.#extension = options.extension;
     this.#domains = indexDomains(envoy);
     this.#misses = createMisses(context);
     this.#observeDuration = context.metrics.timer("grpc", METHOD);
@@ -111,58 +121,55 @@ export class RateLimitService implements GrpcService {
    */
   respond(
     message: Buffer,
-    grpcCall: Pick<ServerCall, "socket" | "head" | "metadata">,
+    rpc: Pick<ServerCall, "socket" | "head" | "metadata">,
   ): NowOrLater<Buffer> {
     const { access, limiter, tracing } = this.#context;
-    const caller = access.identify(grpcCall.socket, grpcCall.head);
+    const caller = access.identify(rpc.socket, rpc.head);
     const request = readRequest(message);
     const domain = this.#domains.get(request.domain);
     if (domain === undefined) return this.#respondToUnknownDomain(request);
 
     const calls = buildCalls(request, domain, this.#misses, limiter);
     const permitted = this.#authorize(caller, calls);
-    if (permitted.length > MAX_LIST_REQUESTS) {
-      throw requestError(
-        "descriptors",
-        `at most ${MAX_LIST_REQUESTS} with a limit`,
-        permitted.length,
-      );
-    }
 
-    const finish = this.extension?.(message);
+    const finish = this.#extension?.prepare(message);
     const write = () => {
       const statuses = calls.map(this.#toStatus);
-      const response = writeResponse(statuses, domain.headers !== false, this.numberHeaders);
+      const response = writeResponse(
+        statuses,
+        domain.headers !== false,
+        this.#extension?.numberHeaders,
+      );
       return finish ? finish(response, { request, domain, calls }) : response;
     };
     if (permitted.length === 0) return write();
 
-    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, grpcCall.metadata);
-    const options = this.#chooseOptions(permitted, grpcCall.head.timeoutMs ?? 0);
+    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.metadata);
+    const options = this.#chooseOptions(permitted, rpc.head.timeoutMs ?? 0);
     return andThen(askLimiter(permitted, options), () => {
       endSpan?.(STATUS.ok, (permitted.find(({ isDenied }) => isDenied) ?? permitted[0])?.decision);
       return write();
     });
   }
 
-  #handle(message: Buffer, grpcCall: ServerCall): void {
+  #handle(message: Buffer, rpc: ServerCall): void {
     const { timers, unexpected } = this.#context;
     const startedMs = timers.now();
 
     const reply = (response: Buffer) => {
-      grpcCall.reply(response);
+      rpc.reply(response);
       this.#observeDuration(timers.now() - startedMs);
     };
     const fail = (error: unknown) => {
       if (!(error instanceof ProblemError)) return reply(this.#denyUndecided(messageOf(error)));
       this.#misses.rejected(error.message);
-      grpcCall.end(statusOf(error, unexpected));
+      rpc.end(statusOf(error, unexpected));
       this.#observeDuration(timers.now() - startedMs);
     };
 
     // No `await`: a decision from memory is sent without a promise.
     try {
-      const response = this.respond(message, grpcCall);
+      const response = this.respond(message, rpc);
       if (response instanceof Promise) response.then(reply).catch(fail);
       else reply(response);
     } catch (error) {
@@ -184,7 +191,7 @@ export class RateLimitService implements GrpcService {
 
   /**
    * Returns the calls to run. A refund without the permission is left out, so that the checks beside it are decided.
-   * @throws ProblemError if the caller may not check.
+   * @throws ProblemError if the caller may not check, and TidegateError if there are too many calls.
    */
   #authorize(caller: Caller, calls: AnsweredRequest["calls"]): DescriptorCall[] {
     const permitted: DescriptorCall[] = [];
@@ -199,6 +206,14 @@ export class RateLimitService implements GrpcService {
         this.#misses.failedRefund(messageOf(error));
       }
     }
+
+    if (permitted.length > MAX_LIST_REQUESTS) {
+      throw requestError(
+        "descriptors",
+        `at most ${MAX_LIST_REQUESTS} with a limit`,
+        permitted.length,
+      );
+    }
     return permitted;
   }
 
@@ -209,9 +224,7 @@ export class RateLimitService implements GrpcService {
     const { limiter, node } = this.#context;
     if (!node.isShared) return this.#defaultOptions;
 
-    const roundTripMs = STORE_SHARE * (envoyTimeoutMs / countSteps(calls, limiter));
-    const roundedMs = TIMEOUT_STEP_MS * Math.floor(roundTripMs / TIMEOUT_STEP_MS);
-    const timeoutMs = Math.min(roundedMs, MAX_TIMEOUT_MS);
+    const timeoutMs = toStoreTimeout(envoyTimeoutMs, countSteps(calls, limiter));
     if (timeoutMs <= DEFAULT_TIMEOUT_MS) return this.#defaultOptions;
 
     let options = this.#optionsByTimeout.get(timeoutMs);
@@ -232,6 +245,13 @@ export class RateLimitService implements GrpcService {
       return { isDenied };
     return { isDenied, decision, description: describeDecision(limiter, decision, request) };
   };
+}
+
+/** Returns the timeout of each round trip to the store. For example, 100 ms and 3 round trips give 20 ms. */
+function toStoreTimeout(envoyTimeoutMs: number, roundTrips: number): number {
+  const roundTripMs = STORE_SHARE * (envoyTimeoutMs / roundTrips);
+  const roundedMs = TIMEOUT_STEP_MS * Math.floor(roundTripMs / TIMEOUT_STEP_MS);
+  return Math.min(roundedMs, MAX_TIMEOUT_MS);
 }
 
 /** Returns the domains by their names as requests spell them: one character for each byte. */

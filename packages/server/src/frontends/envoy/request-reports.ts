@@ -18,64 +18,92 @@ type DecidedCall = DescriptorCall & { readonly decision: Decision };
 
 export class RequestReports {
   readonly #telemetry: ServiceTelemetry;
+  readonly #expectedCharges: ExpectedCharges;
+
+  constructor(telemetry: ServiceTelemetry) {
+    this.#telemetry = telemetry;
+    this.#expectedCharges = new ExpectedCharges(telemetry);
+  }
+
   /**
-   * By the telemetry's entry for a policy: how many of its next charges belong to requests that are counted already.
+   * Like a list of checks, a request counts once, under its strictest policy. Its other calls only add their usage.
+   * @param unreported the calls of one request that the limiter has not reported.
+   * @param checks the calls that it has reported. If there are any, they have counted the request.
    */
-  readonly #expectedCharges = new WeakMap<object, number>();
+  report(unreported: readonly DescriptorCall[], checks: readonly DescriptorCall[]): void {
+    const calls = unreported.filter(isDecided);
+    const newCalls = this.#takeNewCalls(calls);
+    const isRequestAllowed = !newCalls.some(isDenied) && !checks.some(isDenied);
+    const countedCall = checks.length > 0 ? undefined : findStrictest(newCalls);
+
+    for (const call of calls) {
+      if (call === countedCall) {
+        this.#countRequest(call, isRequestAllowed);
+      } else {
+        const isOfNewAllowedRequest = isRequestAllowed && newCalls.includes(call);
+        this.#telemetry.alsoUsed(call.decision, chargedUnits(call), isOfNewAllowedRequest);
+      }
+    }
+  }
+
+  /** Returns the calls that stand for a new request, and updates the guess with all of them. */
+  #takeNewCalls(calls: readonly DecidedCall[]): DecidedCall[] {
+    const newCalls: DecidedCall[] = [];
+    for (const call of calls) {
+      const followsPeek = this.#expectedCharges.includes(call);
+      this.#expectedCharges.update(call);
+      if (!followsPeek && call.alternative !== "exhausted") newCalls.push(call);
+    }
+    return newCalls;
+  }
+
+  #countRequest(call: DecidedCall, isAllowed: boolean): void {
+    if (isAllowed) {
+      this.#telemetry.onDecision(call.decision, chargedUnits(call));
+      return;
+    }
+
+    // A peek has no units, but its denial must count.
+    const deniedUnits = call.hits || 1;
+    this.#telemetry.onDecision(call.decision, deniedUnits);
+    // A denied charge has still used its units.
+    this.#telemetry.alsoUsed(call.decision, chargedUnits(call), false);
+  }
+}
+
+/** The guess: how many of a policy's next charges belong to requests that a peek has counted already. */
+class ExpectedCharges {
+  readonly #telemetry: ServiceTelemetry;
+  /** The keys are the telemetry's entries, so that a count is freed with its policy. */
+  readonly #byPolicy = new WeakMap<object, number>();
 
   constructor(telemetry: ServiceTelemetry) {
     this.#telemetry = telemetry;
   }
 
-  /**
-   * @param unreported the decided calls of one request that the limiter has not reported.
-   * @param checks the calls that it has reported.
-   */
-  report(unreported: readonly DescriptorCall[], checks: readonly DescriptorCall[]): void {
-    const calls = unreported.filter(isDecided);
-
-    // These are the calls that stand for a new request.
-    const firstCalls: DecidedCall[] = [];
-    for (const call of calls) {
-      const isSecondCall = call.kind === "charge" && this.#expectsCharge(call);
-      this.#updateExpectedCharges(call);
-      if (!isSecondCall && call.alternative !== "exhausted") firstCalls.push(call);
-    }
-
-    const isAllowed = ![...firstCalls, ...checks].some(({ isDenied }) => isDenied);
-    // Like a list of checks, a request counts under its strictest policy. If it has checks, they have counted it.
-    const strictest = checks.length > 0 ? undefined : findStrictest(firstCalls);
-
-    for (const call of calls) {
-      const { decision, kind, hits } = call;
-      const chargedUnits = kind === "charge" ? hits : 0;
-      if (call !== strictest) {
-        const isAllowedRequest = isAllowed && firstCalls.includes(call);
-        this.#telemetry.alsoUsed(decision, chargedUnits, isAllowedRequest);
-      } else if (isAllowed) {
-        this.#telemetry.onDecision(decision, chargedUnits);
-      } else {
-        // A denied peek counts as one denied unit. A denied charge has still used its units.
-        this.#telemetry.onDecision(decision, hits || 1);
-        this.#telemetry.alsoUsed(decision, chargedUnits, false);
-      }
-    }
-  }
-
-  #expectsCharge({ request }: DescriptorCall): boolean {
+  includes({ kind, request }: DescriptorCall): boolean {
+    if (kind !== "charge") return false;
     const policy = this.#telemetry.policies.get(request.policy);
-    return policy !== undefined && (this.#expectedCharges.get(policy) ?? 0) > 0;
+    return policy !== undefined && (this.#byPolicy.get(policy) ?? 0) > 0;
   }
 
-  /** Each peek raises the number of expected charges, and each charge lowers it. */
-  #updateExpectedCharges({ kind, request }: DescriptorCall): void {
+  /** Each peek raises the number, and each charge lowers it. */
+  update({ kind, request }: DescriptorCall): void {
     const policy = this.#telemetry.policies.get(request.policy);
     if (policy === undefined || kind === "check") return;
 
     const change = kind === "peek" ? CHARGES_PER_PEEK : -1;
-    const expected = (this.#expectedCharges.get(policy) ?? 0) + change;
-    this.#expectedCharges.set(policy, Math.min(Math.max(expected, 0), MAX_EXPECTED_CHARGES));
+    const expected = (this.#byPolicy.get(policy) ?? 0) + change;
+    this.#byPolicy.set(policy, Math.min(Math.max(expected, 0), MAX_EXPECTED_CHARGES));
   }
+}
+
+function chargedUnits({ kind, hits }: DescriptorCall): number {
+  return kind === "charge" ? hits : 0;
+}
+
+function isDenied(call: DescriptorCall): boolean {
+  return call.isDenied;
 }
 
 function isDecided(call: DescriptorCall): call is DecidedCall {
