@@ -1,8 +1,13 @@
-// Plans a batch: a request that sets and removes many overrides, so that a billing system can keep plans in step. The
-// request is safe to repeat, and never lifts a block by accident.
+// Turns a batch into edits. A batch is a request that sets and removes many overrides, so that a billing system can
+// keep its customers' plans in step. It is safe to repeat, and never lifts a block by accident.
 //
-// A key has up to three layers: its entry in the file (or in an application's code), a change of the kind "plan", and
-// on top a change of the kind "override", which has limits or a block. A batch edits only the last two.
+// A key has up to three layers, of which a batch edits the upper two:
+//
+//   override change   limits or a block, set at run time
+//   plan change       the key's billing plan, set at run time
+//   file entry        from the configuration file, or from an application's code
+//
+// As in the log of changes, a definition of null means that a layer is empty or is to be removed.
 
 import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
@@ -36,14 +41,14 @@ export interface Batch extends Authorship {
 
 type AuthoredEdit = Edit & Authorship;
 
-/** The state against which a batch is planned. */
+/** The state with which a batch is compared. */
 interface Snapshot {
   readonly log: ChangeLog;
   readonly policies: LivePolicies;
   readonly nowMs: number;
 }
 
-interface BatchPlan {
+interface BatchDiff {
   readonly edits: AuthoredEdit[];
   /** The keys that keep an override against the request, with the reason. */
   readonly conflicts: BatchResult["conflicts"][number][];
@@ -66,7 +71,7 @@ interface KeyState {
 }
 
 /** What to do with one key: the new value of each layer that changes, where null removes the layer. */
-interface KeyPlan {
+interface KeyDiff {
   readonly writes: {
     readonly kind: "plan" | "override";
     readonly value: OverrideDefinition | null;
@@ -79,10 +84,10 @@ interface KeyPlan {
  * Returns the edits for the keys that differ from the request. It yields before each key.
  * @throws ProblemError or TidegateError if an item is invalid.
  */
-export function* planBatch(batch: Batch, snapshot: Snapshot): Steps<BatchPlan> {
+export function* diffBatch(batch: Batch, snapshot: Snapshot): Steps<BatchDiff> {
   const { set = [], remove = [], ...common } = batch;
   const revision = batch.revision ?? snapshot.log.revision;
-  const { edits, conflicts }: BatchPlan = { edits: [], conflicts: [] };
+  const { edits, conflicts }: BatchDiff = { edits: [], conflicts: [] };
   const seenKeys = new Set<string>();
 
   for (const item of readItems(set, remove)) {
@@ -92,7 +97,7 @@ export function* planBatch(batch: Batch, snapshot: Snapshot): Steps<BatchPlan> {
       throw invalid({ path, wrong: `repeats the key ${show(key)}` });
     seenKeys.add(canonicalKey(key));
 
-    const { writes, conflict } = planKey(item, batch, snapshot);
+    const { writes, conflict } = diffKey(item, batch, snapshot);
     for (const { kind, value } of writes) edits.push({ kind, key, value, ...common, revision });
     if (conflict !== undefined) {
       const subject = subjectOf({ kind: "override", policy: batch.policy, key });
@@ -113,18 +118,18 @@ function* readItems(set: readonly unknown[], remove: readonly string[]): Generat
   }
 }
 
-function planKey(
+function diffKey(
   { key, path, wanted }: Item,
   batch: Batch,
   { log, policies, nowMs }: Snapshot,
-): KeyPlan {
+): KeyDiff {
   const { policy } = batch;
 
   // An override that has already ended counts as a removal.
-  let value: OverrideDefinition | null = null;
-  if (wanted !== undefined && untilOf(wanted) > nowMs) {
-    value = defineOverride(policies.byName.get(policy)?.overrides.pin(wanted, path) ?? wanted);
-  }
+  const isInForce = wanted !== undefined && untilOf(wanted) > nowMs;
+  const value = isInForce
+    ? defineOverride(policies.byName.get(policy)?.overrides.pin(wanted, path) ?? wanted)
+    : null;
 
   const state: KeyState = {
     fileEntry: policies.inFile(policy, key) as OverrideDefinition | null,
@@ -133,67 +138,73 @@ function planKey(
     source: policies.codeOf(policy) === undefined ? "file" : "code",
   };
 
-  // This tests `wanted` and not `value`, because limits that have ended must not take the key's plan away.
-  const setsTopLayer = wanted !== undefined && !isPlanOnly(wanted);
-  return setsTopLayer
-    ? planLimitsOrBlock(value, state, batch, nowMs)
-    : planPlanOrRemoval(value, state, batch);
+  // Limits that have ended come here too, because they must not take the key's plan away.
+  if (wanted !== undefined && !isPlanOnly(wanted))
+    return diffLimitsOrBlock(value, state, batch, nowMs);
+  return value === null ? diffRemoval(state, batch) : diffPlan(value, state, batch);
 }
 
 /** Replaces an override from another author, or from the file, only if the request has a revision. */
-function planLimitsOrBlock(
+function diffLimitsOrBlock(
   value: OverrideDefinition | null,
+  state: KeyState,
+  batch: Batch,
+  nowMs: number,
+): KeyDiff {
+  if (hasOverride(state, value)) return { writes: [] };
+
+  const isReviewed = batch.revision !== undefined;
+  const obstacle = describeObstacle(state, batch, nowMs);
+  if (isReviewed || obstacle === undefined) return { writes: [{ kind: "override", value }] };
+  return { writes: [], conflict: `${obstacle}. To replace it, review it and pass its revision` };
+}
+
+function hasOverride(
+  { fileEntry, overrideChange }: KeyState,
+  value: OverrideDefinition | null,
+): boolean {
+  if (overrideChange?.after) return isDeepStrictEqual(overrideChange.after, value);
+  // A removal cannot touch the file's entry, so it is complete if there is no change.
+  return value === null || isDeepStrictEqual(fileEntry, value);
+}
+
+/** Says where the key's override is from, if the batch may not replace it without a review. */
+function describeObstacle(
   { fileEntry, overrideChange, source }: KeyState,
   batch: Batch,
   nowMs: number,
-): KeyPlan {
-  // A removal cannot touch the file's entry, so it is complete if there is no change.
-  const current = overrideChange?.after ?? (value === null ? null : fileEntry);
-  if (isDeepStrictEqual(current, value)) return { writes: [] };
-
-  // A block that was written to the file after the change wins over that change.
-  const isBlockedByFile =
-    overrideChange !== undefined &&
-    fileEntry !== null &&
-    isBlockedSince(overrideChange, fileEntry) &&
-    untilOf(fileEntry) > nowMs;
-  const winningChange = isBlockedByFile ? undefined : overrideChange;
-
-  const isReplaceable = winningChange
-    ? isReplaceableBy(winningChange, batch)
-    : fileEntry === null || isPlanOnly(fileEntry);
-  if (isReplaceable || batch.revision !== undefined)
-    return { writes: [{ kind: "override", value }] };
-
-  const origin = winningChange ? describeChange(winningChange) : describeSource(source);
-  return { writes: [], conflict: `${origin}. To replace it, review it and pass its revision` };
+): string | undefined {
+  if (overrideChange !== undefined) {
+    // A block that was written to the file after the change wins over that change.
+    const isBlockedByFile =
+      fileEntry !== null && isBlockedSince(overrideChange, fileEntry) && untilOf(fileEntry) > nowMs;
+    if (!isBlockedByFile) {
+      return isReplaceableBy(overrideChange, batch) ? undefined : describeChange(overrideChange);
+    }
+  }
+  return fileEntry === null || isPlanOnly(fileEntry) ? undefined : describeSource(source);
 }
 
-function planPlanOrRemoval(
-  value: OverrideDefinition | null,
-  { fileEntry, planChange, overrideChange, source }: KeyState,
-  batch: Batch,
-): KeyPlan {
-  const writes: KeyPlan["writes"] = [];
-
-  // A key that gets a plan, or is removed, loses the limits that this author gave it before.
-  if (overrideChange !== undefined && isReplaceableBy(overrideChange, batch)) {
-    writes.push({ kind: "override", value: null });
-  }
-
-  const isPlanRight =
-    value === null
-      ? planChange === undefined
-      : isDeepStrictEqual(planChange?.after ?? fileEntry, value);
-  if (!isPlanRight) writes.push({ kind: "plan", value });
-
-  if (value === null && fileEntry !== null) {
-    return {
-      writes,
-      conflict: `${describeSource(source)}, and stays until you edit the ${source}`,
-    };
-  }
+function diffPlan(value: OverrideDefinition, state: KeyState, batch: Batch): KeyDiff {
+  const writes = removeOwnOverride(state, batch);
+  const current = state.planChange?.after ?? state.fileEntry;
+  if (!isDeepStrictEqual(current, value)) writes.push({ kind: "plan", value });
   return { writes };
+}
+
+function diffRemoval(state: KeyState, batch: Batch): KeyDiff {
+  const { fileEntry, planChange, source } = state;
+  const writes = removeOwnOverride(state, batch);
+  if (planChange !== undefined) writes.push({ kind: "plan", value: null });
+
+  if (fileEntry === null) return { writes };
+  return { writes, conflict: `${describeSource(source)}, and stays until you edit the ${source}` };
+}
+
+/** A key that gets a plan, or is removed, loses the limits that the batch's author gave it before. */
+function removeOwnOverride({ overrideChange }: KeyState, batch: Batch): KeyDiff["writes"] {
+  const isOwn = overrideChange !== undefined && isReplaceableBy(overrideChange, batch);
+  return isOwn ? [{ kind: "override", value: null }] : [];
 }
 
 /** Authors may replace their own overrides without a review, but never a block. */
@@ -219,7 +230,7 @@ export function repeatableBatch(batch: Batch, policies: LivePolicies): Omit<Rece
     bytes: json.length + OBJECT_BYTES,
     *buildEdits(log, nowMs) {
       const restored: Batch = JSON.parse(new TextDecoder().decode(json));
-      const { edits } = yield* planBatch(restored, { log, policies, nowMs });
+      const { edits } = yield* diffBatch(restored, { log, policies, nowMs });
       return edits;
     },
   };

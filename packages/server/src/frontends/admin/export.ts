@@ -14,8 +14,8 @@ import {
   untilOf,
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
-import { escapeUnicode } from "../../base/words.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
+import { writeBlock, writeFlow } from "../../config/write-yaml.ts";
 import type { Control } from "../../node/changes/control.ts";
 import { overridesAt } from "../../node/reports/pages.ts";
 
@@ -77,20 +77,15 @@ function* writePolicy(
 ): Steps<void> {
   const { name } = policy;
   const { isImported, overridesFile } = control.policies.sources?.[name] ?? {};
-  const comment = (text: string) => output.add(`    # ${text}\n`);
 
-  let csvRows = 0;
-  let covered = 0;
-  for (const override of listLastingOverrides(control, name, nowMs)) {
-    if (fitsCsv(override)) csvRows += 1;
-    if (override.isCovered) covered += 1;
-    yield;
-  }
+  // The overrides are listed twice, because the lines above them depend on their numbers.
+  const { csvRows, covered } = yield* countOverrides(listLastingOverrides(control, name, nowMs));
   const usesCsv = csvRows > MAX_PLANS_IN_YAML || overridesFile !== undefined;
 
   output.add(writeBlock({ [name]: policy.definition }, "  "));
   if (usesCsv) output.add(`    overridesFile: ${name}.overrides.csv\n`);
 
+  const comment = (text: string) => output.add(writeComment(text));
   if (overridesFile !== undefined) {
     comment(`If another program writes ${writeFlow(overridesFile)}, keep that name instead.`);
   }
@@ -104,22 +99,50 @@ function* writePolicy(
     comment(`Left out: ${covered} blocks or limits that temporarily replace a key's override.`);
   }
 
-  let hasHeading = false;
-  for (const override of listLastingOverrides(control, name, nowMs)) {
-    yield;
-    if (usesCsv && fitsCsv(override)) continue;
+  const belongsInYaml = (override: OverrideOptions) => !usesCsv || !fitsCsv(override);
+  yield* writeOverrides(output, policy, listLastingOverrides(control, name, nowMs), belongsInYaml);
+  yield;
+}
 
-    const limits = dropStaleLimits(policy, override);
-    if (limits !== override.limits) {
-      comment(`Left out: the limits that replace nothing in ${writeOverride(override)}`);
-      if (limits === undefined && override.plan === undefined) continue;
+function* countOverrides(
+  overrides: Iterable<ExportedOverride>,
+): Steps<{ csvRows: number; covered: number }> {
+  const counts = { csvRows: 0, covered: 0 };
+  for (const override of overrides) {
+    if (fitsCsv(override)) counts.csvRows += 1;
+    if (override.isCovered) counts.covered += 1;
+    yield;
+  }
+  return counts;
+}
+
+function* writeOverrides(
+  output: Output,
+  policy: LivePolicy,
+  overrides: Iterable<OverrideOptions>,
+  belongsInYaml: (override: OverrideOptions) => boolean,
+): Steps<void> {
+  let hasHeading = false;
+  for (const override of overrides) {
+    yield;
+    if (!belongsInYaml(override)) continue;
+
+    const { exported, hadStaleLimits } = dropStaleLimits(policy, override);
+    if (hadStaleLimits) {
+      output.add(
+        writeComment(`Left out: the limits that replace nothing in ${writeOverride(override)}`),
+      );
     }
+    if (exported === undefined) continue;
 
     if (!hasHeading) output.add("    overrides:\n");
     hasHeading = true;
-    output.add(`      - ${writeOverride({ ...override, limits } as OverrideOptions)}\n`);
+    output.add(`      - ${writeOverride(exported)}\n`);
   }
-  yield;
+}
+
+function writeComment(text: string): string {
+  return `    # ${text}\n`;
 }
 
 function writeOverride(override: OverrideOptions): string {
@@ -128,13 +151,16 @@ function writeOverride(override: OverrideOptions): string {
 
 /**
  * Leaves out unnamed limits that no longer match a limit of the policy. A file would reject them, or apply them to its
- * single limit. Returns `override.limits` itself if all stay, and undefined if none does.
+ * single limit. `exported` is undefined if nothing is left of the override.
  */
-function dropStaleLimits(policy: LivePolicy, override: OverrideOptions): OverrideOptions["limits"] {
-  const { limits, only } = override;
-  if (limits === undefined || only) return limits;
+function dropStaleLimits(
+  policy: LivePolicy,
+  override: OverrideOptions,
+): { exported: OverrideOptions | undefined; hadStaleLimits: boolean } {
+  const unchanged = { exported: override, hadStaleLimits: false };
+  if (override.limits === undefined || override.only) return unchanged;
 
-  const kept = limits.filter((limit) => {
+  const kept = override.limits.filter((limit) => {
     const matchesPolicy = policy.lacks({ ...override, limits: [limit] }).length === 0;
     // An unnamed limit has been given the id of the limit that it replaces, and such an id has a "/".
     const hasChosenName = limit.name !== undefined && !limit.name.includes("/");
@@ -142,8 +168,12 @@ function dropStaleLimits(policy: LivePolicy, override: OverrideOptions): Overrid
       matchesPolicy || hasChosenName || limit.name === readLimitId({ ...limit, name: undefined })
     );
   });
-  if (kept.length === limits.length) return limits;
-  return kept.length > 0 ? kept : undefined;
+  if (kept.length === override.limits.length) return unchanged;
+
+  const limits = kept.length > 0 ? kept : undefined;
+  const isEmpty = limits === undefined && override.plan === undefined;
+  const exported = isEmpty ? undefined : ({ ...override, limits } as OverrideOptions);
+  return { exported, hadStaleLimits: true };
 }
 
 /**
@@ -177,35 +207,6 @@ function* listLastingOverrides(
     const lastsLonger = below !== undefined && untilOf(below) > endOf(temporary);
     yield lastsLonger ? { ...below, isCovered: true } : override;
   }
-}
-
-/** Writes a map in YAML, with a line for each item of a list. */
-function writeBlock(map: object, indent: string): string {
-  const lines = Object.entries(map).map(([name, value]) => {
-    if (value === undefined) return "";
-    const start = `${indent}${writeFlow(name)}:`;
-    if (typeof value !== "object" || Object.keys(value).length === 0) {
-      return `${start} ${writeFlow(value)}\n`;
-    }
-    if (!Array.isArray(value)) return `${start}\n${writeBlock(value, `${indent}  `)}`;
-    return `${start}\n${value.map((item) => `${indent}  - ${writeFlow(item)}\n`).join("")}`;
-  });
-  return lines.join("");
-}
-
-/** Words, durations and rates that need no quotes. */
-const PLAIN = /^(?!(true|false|null|yes|no|on|off)$)([a-z][\w-]*|\d+\/?\d*(ms|[smhd]))$/;
-/** Characters that JSON allows in a string, and YAML does not. */
-const ONLY_IN_JSON = /[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g;
-
-/** Writes one line of YAML. The package yaml takes ten seconds for 100,000 overrides, and 40 ms to load. */
-function writeFlow(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(writeFlow).join(", ")}]`;
-  if (typeof value === "string" && PLAIN.test(value)) return value;
-  if (typeof value !== "object") return JSON.stringify(value).replace(ONLY_IN_JSON, escapeUnicode);
-
-  const entries = Object.entries(value!).filter(([, field]) => field !== undefined);
-  return `{ ${entries.map(([name, field]) => `${name}: ${writeFlow(field)}`).join(", ")} }`;
 }
 
 /** Collects a long text. It is encoded in chunks, so that no single step takes long. */

@@ -26,7 +26,7 @@ import {
   requirePermission,
   sharedNowMs,
 } from "./admin-call.ts";
-import { type Batch, planBatch, repeatableBatch } from "./batch-edits.ts";
+import { type Batch, diffBatch, repeatableBatch } from "./batch-edits.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import { DEFAULT_PAGE_SIZE, overridesQuery, policiesQuery } from "./queries.ts";
 import {
@@ -162,7 +162,7 @@ export async function changeOverrides(
     const isCleanup = !lists.set?.length && [...log.policies()].includes(policy);
     if (!isCleanup) findPolicy(call, policy);
 
-    const planned = yield* planBatch(batch, { log, policies, nowMs: sharedNowMs(call) });
+    const planned = yield* diffBatch(batch, { log, policies, nowMs: sharedNowMs(call) });
     conflicts = planned.conflicts;
     return yield* toChanges(log, planned.edits, policies, sharedNowMs(call));
   });
