@@ -63,14 +63,6 @@ export interface Budget {
   cut(connection: Connection): void;
 }
 
-/** The time and the cost that an unauthenticated client has used, and their bounds. */
-interface Allowance {
-  sinceMs: number;
-  cutAfterMs: number;
-  cost: number;
-  readonly maxCost: number;
-}
-
 export class Connection {
   readonly socket: Socket;
   readonly maxAgeMs: number;
@@ -99,12 +91,10 @@ export class Connection {
 
     // The client's port adds up to a fifth as jitter, so that connections that opened together do not close together.
     this.maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
-    this.#allowance = {
-      sinceMs: budget.nowMs,
-      cutAfterMs: CUT_FACTOR * MAX_UNAUTHENTICATED_MS,
-      cost: 0,
-      maxCost: MAX_UNAUTHENTICATED_COST + (rules.extraBytes ?? 0),
-    };
+    this.#allowance = new Allowance(
+      budget.nowMs,
+      MAX_UNAUTHENTICATED_COST + (rules.extraBytes ?? 0),
+    );
   }
 
   /** Whether the protocol should ask the client to connect again, if that loses no call. */
@@ -116,26 +106,16 @@ export class Connection {
     return this.#budget.nowMs - this.#lastInputMs;
   }
 
-  /**
-   * Renews the allowance of a client that needs no token, if it has run out. For any other unauthenticated client, it
-   * is then "exceeded", and the protocol should close gracefully. Here, output counts as cost too.
-   */
+  /** If the allowance is "exceeded", the protocol should close gracefully. It may be renewed instead. */
   checkAllowance(): "ok" | "exceeded" {
     if (this.rank !== RANK.unauthenticated) return "ok";
-
-    const { sinceMs, cost, maxCost } = this.#allowance;
-    const isLate = this.#budget.nowMs - sinceMs > MAX_UNAUTHENTICATED_MS;
-    const isTooCostly = cost + this.socket.bytesWritten > maxCost;
-    if (!isLate && !isTooCostly) return "ok";
-    if (!this.#isExempt) return "exceeded";
-
-    this.#renewAllowance();
-    return "ok";
+    if (!this.#allowance.isUsedUp(this.#budget.nowMs, this.socket.bytesWritten)) return "ok";
+    return this.#tryToRenew() ? "ok" : "exceeded";
   }
 
   /** Lets the last request before a graceful close finish. Further calls add no more time. */
   postponeCut(): void {
-    this.#allowance.cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS + ARRIVAL_MS;
+    this.#allowance.postponeCut();
   }
 
   cut(): void {
@@ -157,11 +137,11 @@ export class Connection {
   addCost(added: number): void {
     if (this.rank !== RANK.unauthenticated) return;
 
-    this.#allowance.cost += added;
-    if (this.#allowance.cost <= CUT_FACTOR * this.#allowance.maxCost) return;
+    this.#allowance.addCost(added);
+    if (!this.#allowance.isCostFarExceeded) return;
 
-    if (this.#isExempt) this.#renewAllowance();
-    else this.cut();
+    const isRenewed = this.#tryToRenew();
+    if (!isRenewed) this.cut();
   }
 
   /** Call it whenever the memory may have grown. It may cut this connection, or others. */
@@ -176,25 +156,66 @@ export class Connection {
 
   /** Call it every second. */
   tick(): void {
-    const { sinceMs, cutAfterMs } = this.#allowance;
-    if (this.rank === RANK.unauthenticated && this.#budget.nowMs - sinceMs > cutAfterMs) {
-      if (!this.#isExempt) {
+    if (
+      this.rank === RANK.unauthenticated &&
+      this.#allowance.isTimeFarExceeded(this.#budget.nowMs)
+    ) {
+      const isRenewed = this.#tryToRenew();
+      if (!isRenewed) {
         this.socket.destroy();
         return;
       }
-      this.#renewAllowance();
     }
     this.measureMemory();
   }
 
   /** A client that needs no token may stay unauthenticated, because pools connect long before they call. */
-  get #isExempt(): boolean {
-    return this.#rules.needsNoToken(this.socket);
+  #tryToRenew(): boolean {
+    if (!this.#rules.needsNoToken(this.socket)) return false;
+
+    this.#allowance.renew(this.#budget.nowMs, this.socket.bytesWritten);
+    return true;
+  }
+}
+
+/** The time and the cost of an unauthenticated client. "Used up" means a graceful close, and "far exceeded" a cut. */
+class Allowance {
+  readonly #maxCost: number;
+  #cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS;
+  #sinceMs: number;
+  #cost = 0;
+
+  constructor(nowMs: number, maxCost: number) {
+    this.#sinceMs = nowMs;
+    this.#maxCost = maxCost;
   }
 
-  #renewAllowance(): void {
-    this.#allowance.sinceMs = this.#budget.nowMs;
-    // This offsets the output so far, which checkAllowance adds.
-    this.#allowance.cost = -this.socket.bytesWritten;
+  /** For a graceful close, the socket's output counts as cost too. */
+  isUsedUp(nowMs: number, bytesWritten: number): boolean {
+    return (
+      nowMs - this.#sinceMs > MAX_UNAUTHENTICATED_MS || this.#cost + bytesWritten > this.#maxCost
+    );
+  }
+
+  get isCostFarExceeded(): boolean {
+    return this.#cost > CUT_FACTOR * this.#maxCost;
+  }
+
+  isTimeFarExceeded(nowMs: number): boolean {
+    return nowMs - this.#sinceMs > this.#cutAfterMs;
+  }
+
+  addCost(added: number): void {
+    this.#cost += added;
+  }
+
+  postponeCut(): void {
+    this.#cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS + ARRIVAL_MS;
+  }
+
+  renew(nowMs: number, bytesWritten: number): void {
+    this.#sinceMs = nowMs;
+    // A socket's count of output never restarts, so the cost starts below zero to offset it in isUsedUp.
+    this.#cost = -bytesWritten;
   }
 }

@@ -12,6 +12,7 @@ import {
   type Protocol,
 } from "../connection.ts";
 import type { ConnectionBudget } from "../connection-budget.ts";
+import { ParserMemory } from "./parser-memory.ts";
 
 // An import would read all exports, and so load the WebSocket client: a tenth of the time to start.
 export const http = process.getBuiltinModule("node:http");
@@ -20,14 +21,9 @@ export const http = process.getBuiltinModule("node:http");
 const MAX_PIPELINED = 32;
 /** Memory of the objects of a request and its response. */
 const REQUEST_BYTES = 4_096;
-/** Memory of a field of a header, besides its text. */
-const FIELD_BYTES = 128;
 /** Above this, a connection closes gracefully. Otherwise a proxy's clients could grow its buffers until it is cut. */
 const MAX_PARSER_BYTES = 262_144;
 const MAX_IDLE_PARSERS = 8;
-const LINE_FEED = 0x0a;
-/** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
-const SLICE_BYTES = 1_024;
 
 /**
  * Puts the connections of a server under the budget. Its handler must ignore requests of a destroyed socket.
@@ -94,7 +90,7 @@ class HttpConnection implements Protocol {
     const exchanges = this.#exchanges;
     while (exchanges[0] !== undefined && isFinished(exchanges[0])) exchanges.shift();
 
-    let bytes = this.#parserMemory.headerBytes + this.#parserMemory.bufferBytes;
+    let bytes = this.#parserMemory.totalBytes;
     for (const exchange of exchanges) bytes += exchange.bytes;
     return bytes;
   }
@@ -107,8 +103,8 @@ class HttpConnection implements Protocol {
 
   /** Call it when the parser has read the header of a request. */
   begin(request: IncomingMessage, response: ServerResponse): void {
-    const exchange = { request, response, bytes: REQUEST_BYTES + this.#parserMemory.headerBytes };
-    this.#parserMemory.endHeader(request);
+    const headerBytes = this.#parserMemory.endHeader(request);
+    const exchange = { request, response, bytes: REQUEST_BYTES + headerBytes };
 
     this.#exchanges.push(exchange);
     if (this.#exchanges.length > MAX_PIPELINED + 1) this.#connection.cut();
@@ -140,13 +136,17 @@ class HttpConnection implements Protocol {
     const { request } = exchange;
     const push = request.push;
     request.push = (chunk: Buffer | null) => {
-      this.#parserMemory.restartHeader();
-      if (chunk === null) this.#parserMemory.growBuffers(request.rawTrailers);
-      else exchange.bytes += PIECE_BYTES;
+      if (chunk === null) {
+        this.#parserMemory.endTrailers(request);
+      } else {
+        this.#parserMemory.endChunk();
+        exchange.bytes += PIECE_BYTES;
+      }
       return push.call(request, chunk);
     };
   }
 
+  /** Feeds the parser in slices, so that it stops soon after a cut or a pause. */
   #read(chunk: Buffer, parse: (chunk: Buffer) => void): void {
     const { socket } = this.#connection;
     this.#connection.beforeRead(chunk, hasSeveralRequests);
@@ -159,10 +159,7 @@ class HttpConnection implements Protocol {
       }
       const slice = chunk.subarray(at, at + this.#parserMemory.nextSliceLength);
       at += slice.length;
-
-      this.#parserMemory.addSlice(slice);
-      const last = this.#exchanges.at(-1);
-      if (last?.request.complete === false) last.bytes += slice.length + PIECE_BYTES;
+      this.#countSlice(slice);
       parse(slice);
       this.#connection.afterRead(slice.length);
     }
@@ -170,67 +167,14 @@ class HttpConnection implements Protocol {
     // Input after the last response has a cost too.
     if (!socket.writable) this.#connection.afterRead(chunk.length);
   }
-}
 
-/** Estimates the memory of one parser. Input counts as a header unless it is known to be a body. */
-class ParserMemory {
-  /** Memory of the input that may belong to an unfinished header. */
-  headerBytes = 0;
-  /** Memory of the parser's buffers. It keeps one for each position in a header, and never shrinks it. */
-  bufferBytes = 0;
-  readonly #bufferLengths: number[] = [];
-  /** The latest slice's share of headerBytes. */
-  #sliceHeaderBytes = 0;
-  /** So many of the next bytes certainly belong to a body. Zero or less if none do. */
-  #certainBodyBytes = 0;
+  #countSlice(slice: Buffer): void {
+    this.#parserMemory.addSlice(slice);
 
-  /** A body cannot contain requests, so it needs no small slices. */
-  get nextSliceLength(): number {
-    return Math.max(this.#certainBodyBytes, SLICE_BYTES);
+    const last = this.#exchanges.at(-1);
+    const isReceivingBody = last !== undefined && !last.request.complete;
+    if (isReceivingBody) last.bytes += slice.length + PIECE_BYTES;
   }
-
-  /** Call it before the parser gets the slice. */
-  addSlice(slice: Buffer): void {
-    const isAllBody = this.#certainBodyBytes > SLICE_BYTES;
-    this.#sliceHeaderBytes = isAllBody ? 0 : estimateHeaderMemory(slice);
-    this.#certainBodyBytes -= slice.length;
-
-    if (this.#certainBodyBytes > 0) this.restartHeader();
-    else this.headerBytes += this.#sliceHeaderBytes;
-  }
-
-  endHeader(request: IncomingMessage): void {
-    this.growBuffers(request.rawHeaders);
-    this.growBuffers([request.url ?? ""]);
-    this.restartHeader();
-    // The slice that ended the header may have had the start of the body.
-    this.#certainBodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
-  }
-
-  /** Call it when the parser is outside any header. The next header, or trailers, may start in the latest slice. */
-  restartHeader(): void {
-    this.headerBytes = this.#sliceHeaderBytes;
-  }
-
-  growBuffers(fields: readonly string[]): void {
-    for (let index = 0; index < fields.length; index += 1) {
-      const { length } = fields[index]!;
-      // Starting from -1 counts a new buffer even if its field is empty.
-      const growth = length - (this.#bufferLengths[index] ?? -1);
-      if (growth <= 0) continue;
-      this.#bufferLengths[index] = length;
-      this.bufferBytes += 2 * growth;
-    }
-  }
-}
-
-/** The bytes count twice, because the parser keeps a copy. Each line may be a field. */
-function estimateHeaderMemory(slice: Buffer): number {
-  let bytes = 2 * slice.length;
-  for (let at = slice.indexOf(LINE_FEED); at !== -1; at = slice.indexOf(LINE_FEED, at + 1)) {
-    bytes += FIELD_BYTES;
-  }
-  return bytes;
 }
 
 function hasSeveralRequests(chunk: Buffer): boolean {
