@@ -1,18 +1,18 @@
-// One load of the settings. Variables override the file, and the file overrides the defaults. Then each feature
-// completes and checks its own settings. The load remembers the origin of each value for the messages.
+// One load of the settings. After they have been parsed, each feature completes and checks its own. The load collects
+// the findings, and remembers the origin of each value, so that a message can name its line or its variable.
 
 import { resolve } from "node:path";
 import { describeProblem } from "tidegate/internal/options";
 import {
   type Entries,
   type FileProblem,
-  parse,
   type Schema,
   type SchemaProblem,
   wrongPaths,
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
-import { type Environment, readVariable } from "./environment.ts";
+import type { Environment } from "./environment.ts";
+import { defaultsOf, locateProblem, parseSources } from "./parse-sources.ts";
 import {
   entriesOf,
   keysOf,
@@ -69,7 +69,7 @@ export class Loading<Settings = unknown> {
   /** For each policy with an `overridesFile`: its name, the index of its first override, and the line of each. */
   readonly rows = new Map<string, { file: string; start: number; lines: readonly number[] }>();
   /** The variables in use, by the name of their setting. */
-  readonly variables = new Map<string, string>();
+  readonly variables: Map<string, string>;
 
   readonly #schema: Schema;
   /** The settings that a variable can override. */
@@ -79,46 +79,15 @@ export class Loading<Settings = unknown> {
   readonly #isWrong: ReturnType<typeof wrongPaths>;
 
   constructor(schema: Schema<Settings>, sources: Sources) {
-    const { data, file, environment } = sources;
+    const parsed = parseSources(schema, sources);
     this.sources = sources;
-    this.problems = [...(file?.problems ?? [])];
+    this.settings = parsed.settings;
+    this.problems = parsed.problems;
+    this.variables = parsed.variables;
     this.#schema = schema;
     this.#overridable = listSettings(schema);
-
-    // A file without data has its own problems already.
-    const parsed = data === undefined ? undefined : parse(schema, data);
-    this.#isReadable = parsed?.value !== undefined;
-    this.settings = parsed?.value ?? defaultsOf(schema);
-
-    // Settings that come from code may have some values that a file may not.
-    const dataProblems = (parsed?.problems ?? []).filter(
-      (problem) => file !== undefined || !problem.isValidInCode,
-    );
-    for (const problem of dataProblems) this.#addFileProblem(problem);
-
-    // An invalid value in the file no longer affects other checks once a variable has replaced it.
-    const wrongVariables = this.#applyVariables(environment);
-    const wrongData = dataProblems
-      .filter(({ path, unknown }) => !unknown && !this.variables.has(path.join(".")))
-      .map(({ path }) => ({ path }));
-    this.#isWrong = wrongPaths([...wrongVariables, ...wrongData]);
-  }
-
-  /** Overrides settings by their variables. Returns the paths of the settings whose variable is invalid. */
-  #applyVariables(environment: Environment): SchemaProblem[] {
-    const wrong: SchemaProblem[] = [];
-    for (const setting of this.#overridable) {
-      // An empty variable counts as unset, because Compose files create them.
-      const text = environment[setting.variable]?.trim();
-      if (!text) continue;
-
-      const { value, messages } = readVariable(setting, text);
-      this.variables.set(setting.name, setting.variable);
-      this.problems.push(...messages.map((message) => ({ message })));
-      if (value === undefined) wrong.push({ path: keysOf(setting.name) });
-      else setValue(this.settings as Data, this.#schema, setting.name, value);
-    }
-    return wrong;
+    this.#isReadable = parsed.isReadable;
+    this.#isWrong = wrongPaths(parsed.invalid);
   }
 
   /** Completes and checks the settings. */
@@ -179,7 +148,7 @@ export class Loading<Settings = unknown> {
   }
 
   /**
-   * Reports a problem of the setting at `path`.
+   * Reports a problem of the setting at `path`, with its line in the file or the name of its variable.
    * @param blamed the setting whose position in the file, or whose variable, the message shows. If that setting is
    * invalid, it has been reported already, and nothing is added.
    */
@@ -190,8 +159,9 @@ export class Loading<Settings = unknown> {
     const [topKey = ""] = blamedKeys;
     const variable = this.variables.get(blamedKeys.join("."));
     const located = { ...problem, path: keysOf(path) };
-    if (variable === undefined && topKey in entriesOf(this.#schema)) {
-      this.#addFileProblem(located, blamedKeys);
+    const isFromFile = variable === undefined && topKey in entriesOf(this.#schema);
+    if (isFromFile) {
+      this.problems.push(locateProblem(this.sources.file, located, blamedKeys));
       return;
     }
 
@@ -214,26 +184,4 @@ export class Loading<Settings = unknown> {
       this.variables.delete(name);
     }
   }
-
-  #addFileProblem(problem: SchemaProblem, at = problem.path): void {
-    const { file } = this.sources;
-    this.problems.push(file?.locate(problem, at) ?? { message: describeProblem(problem) });
-  }
-}
-
-function defaultsOf<Value>(schema: Schema<Value>): Value {
-  return parse(schema, {}).value as Value;
-}
-
-/** Sets the value at a path of the schema. A section on the way that the file lacks is created with its defaults. */
-function setValue(section: Data, schema: Schema, path: SettingPath, value: unknown): void {
-  const [key = "", ...rest] = keysOf(path);
-  if (rest.length === 0) {
-    section[key] = value;
-    return;
-  }
-
-  const innerSchema = entriesOf(schema)[key]!;
-  section[key] ??= defaultsOf(innerSchema);
-  setValue(section[key] as Data, innerSchema, rest, value);
 }
