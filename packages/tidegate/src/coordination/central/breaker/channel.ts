@@ -73,6 +73,7 @@ export class Channel {
   /** Separates the next request from all earlier ones, so that they share neither a timer nor a queue. */
   separate(): void {
     this.replaceQueue(this.#createQueue());
+    this.#backgroundTimeout = undefined;
   }
 
   /**
