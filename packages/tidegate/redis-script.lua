@@ -79,10 +79,10 @@ for position = 1, #values do
                   local untilFullUs = state_1 - now
                   if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
                   local ceiling = (state_2 - state_2 % units) / units
-                  local parts = ceiling * partUs
-                  local part = parts % units
-                  local maxUs = ceiling * wholeUs + (parts - part) / units
-                  if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > part then state_1, state_2 = now + maxUs, ceiling * units + part end
+                  local restSum = ceiling * partUs
+                  local rest = restSum % units
+                  local maxUs = ceiling * wholeUs + (restSum - rest) / units
+                  if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > rest then state_1, state_2 = now + maxUs, ceiling * units + rest end
                 until true
                 local waitUs
                 repeat
@@ -95,10 +95,10 @@ for position = 1, #values do
                     waitUs = 0
                     break
                   end
-                  local parts = spare * partUs
-                  local part = parts % units
-                  local spareUs = spare * wholeUs + (parts - part) / units
-                  local waitUs2 = state_2 % units - part > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+                  local restSum = spare * partUs
+                  local rest = restSum % units
+                  local spareUs = spare * wholeUs + (restSum - rest) / units
+                  local waitUs2 = state_2 % units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                   waitUs = waitUs2 > 0 and waitUs2 or 0
                 until true
                 if waitUs > 0 then
@@ -106,9 +106,9 @@ for position = 1, #values do
                 elseif mode_isTaking then
                   do
                     if state_1 < now then state_1, state_2 = now, 0 end
-                    local parts = cost * partUs + state_2 % units
-                    local rest = parts % units
-                    state_1 = state_1 + cost * wholeUs + (parts - rest) / units
+                    local restSum = cost * partUs + state_2 % units
+                    local rest = restSum % units
+                    state_1 = state_1 + cost * wholeUs + (restSum - rest) / units
                     state_2 = capacity * units + rest
                   end
                 end
@@ -513,10 +513,10 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             local untilFullUs = state_1 - now
             if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
             local ceiling = (state_2 - state_2 % units) / units
-            local parts = ceiling * partUs
-            local part = parts % units
-            local maxUs = ceiling * wholeUs + (parts - part) / units
-            if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > part then state_1, state_2 = now + maxUs, ceiling * units + part end
+            local restSum = ceiling * partUs
+            local rest = restSum % units
+            local maxUs = ceiling * wholeUs + (restSum - rest) / units
+            if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > rest then state_1, state_2 = now + maxUs, ceiling * units + rest end
           until true
           local waitUs
           repeat
@@ -529,10 +529,10 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               waitUs = 0
               break
             end
-            local parts = spare * partUs
-            local part = parts % units
-            local spareUs = spare * wholeUs + (parts - part) / units
-            local waitUs2 = state_2 % units - part > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+            local restSum = spare * partUs
+            local rest = restSum % units
+            local spareUs = spare * wholeUs + (restSum - rest) / units
+            local waitUs2 = state_2 % units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
             waitUs = waitUs2 > 0 and waitUs2 or 0
           until true
           if waitUs > 0 then
@@ -540,9 +540,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           else
             do
               if state_1 < now then state_1, state_2 = now, 0 end
-              local parts = part_cost * partUs + state_2 % units
-              local rest = parts % units
-              state_1 = state_1 + part_cost * wholeUs + (parts - rest) / units
+              local restSum = part_cost * partUs + state_2 % units
+              local rest = restSum % units
+              state_1 = state_1 + part_cost * wholeUs + (restSum - rest) / units
               state_2 = capacity * units + rest
             end
           end
@@ -974,7 +974,7 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
     if n <= 77 then
       if n <= 46 then
@@ -989,7 +989,7 @@ if nextKey or list and list[commandAt] then
                       local header = policies[policyAt2 + 1]
                       local choiceEnd = find(header, '@', 1, true) or 0
                       local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[101](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[102](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
                       local at, checksAt2 = policyAt2 + 2, policyAt2 + policies[policyAt2]
                       while at < checksAt2 do
                         local item = policies[at]
@@ -1040,9 +1040,9 @@ if nextKey or list and list[commandAt] then
                         local costs = checksByKey[position]
                         if type(costs) == 'table' then
                           for _2, cost in ipairs(costs) do
-                            F[86](position, cost) -- checkOnce
+                            F[87](position, cost) -- checkOnce
                           end
-                        elseif costs then F[86](position, costs == true and 1 or costs) end -- checkOnce
+                        elseif costs then F[87](position, costs == true and 1 or costs) end -- checkOnce
                       end
                     end
                   end
@@ -1055,28 +1055,28 @@ if nextKey or list and list[commandAt] then
                         run = F[9] -- Take.run
                         break
                       elseif letter == 's' then
-                        run = F[70] -- Reservations.settle
+                        run = F[71] -- Reservations.settle
                         break
                       elseif letter == 'c' then
-                        run = F[137] -- TakeOrCharge.run
+                        run = F[138] -- TakeOrCharge.run
                         break
                       elseif letter == 'e' then
-                        run = F[71] -- Reservations.extend
+                        run = F[72] -- Reservations.extend
                         break
                       elseif letter == 'g' then
-                        run = F[97] -- Give.run
+                        run = F[98] -- Give.run
                         break
                       elseif letter == 'z' then
-                        run = F[121] -- ResetKey.run
+                        run = F[122] -- ResetKey.run
                         break
                       elseif letter == 'b' then
-                        run = F[87] -- blockKey
+                        run = F[88] -- blockKey
                         break
                       elseif letter == 'u' then
-                        run = F[139] -- Usage.run
+                        run = F[140] -- Usage.run
                         break
                       end
-                      run = F[88] -- peekKeys
+                      run = F[89] -- peekKeys
                     until true
                     local parts = { nil }
                     local partAt = commandAt2 + 3
@@ -1093,9 +1093,9 @@ if nextKey or list and list[commandAt] then
                     end
                     local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
                     local nextAt = argumentsAt + list[commandAt2 + 2]
-                    local levelsBefore = hasAnyThresholds and F[99](parts) -- Levels.ofParts
+                    local levelsBefore = hasAnyThresholds and F[100](parts) -- Levels.ofParts
                     run(parts, unpack(list, argumentsAt, nextAt - 1))
-                    if levelsBefore then F[100](levelsBefore, F[99](parts)) end -- Levels.push, Levels.ofParts
+                    if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
                     commandAt2 = nextAt
                   end
                   for position = 1, #byKey do
@@ -1105,7 +1105,7 @@ if nextKey or list and list[commandAt] then
                         local value, neededUntil
                         repeat
                           local header, neededUntil2 = key.policy.header, 0
-                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[105](key) end -- Metadata.encodeHeader
+                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[106](key) end -- Metadata.encodeHeader
                           local states, limits = '', key.policy.limits
                           for index = 1, #limits do
                             states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
@@ -1114,7 +1114,7 @@ if nextKey or list and list[commandAt] then
                           if ledger and now < ledger.ends then
                             local ledger2 = key.ledger
                             local refunds = ledger2.refunds
-                            if refunds and type(refunds) ~= 'string' then refunds = F[119](refunds, key.policy) end -- Refunds.encode
+                            if refunds and type(refunds) ~= 'string' then refunds = F[120](refunds, key.policy) end -- Refunds.encode
                             local ends = ledger2.ends
                             local resetAt = ledger2.resetAt
                             local entries = ledger2.entries
@@ -1212,20 +1212,20 @@ if nextKey or list and list[commandAt] then
                       key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                       isRead = true
                     until true
-                    if isRead or F[56](key) then return key end -- readUnusualValue
+                    if isRead or F[57](key) then return key end -- readUnusualValue
                     hasSkippedCount = true
                   end
                   key.states, key.metadata = { nil }, NONE
                   for index = 1, #key.limits do
                     local limit = key.limits[index]
-                    key.states[index] = F[58](limit.algorithm.width) -- Numbers.zeros
-                    if limit.entries and not isPeek then F[50](limit.entries) end -- Entries.delete
+                    key.states[index] = F[59](limit.algorithm.width) -- Numbers.zeros
+                    if limit.entries and not isPeek then F[51](limit.entries) end -- Entries.delete
                   end
                   return key
                 end
                 F[4] = function(text, offset, count, format) -- Numbers.read
                   if count > 7000 then return nil end
-                  local numbers = { unpackNumbers(format or F[57](count), text, offset) } -- Numbers.formatOf
+                  local numbers = { unpackNumbers(format or F[58](count), text, offset) } -- Numbers.formatOf
                   numbers[count + 1] = nil
                   for index = 1, count do
                     local number = numbers[index]
@@ -1241,7 +1241,7 @@ if nextKey or list and list[commandAt] then
                     local algorithm = limit.algorithm
                     algorithm.advance(limit, state)
                     local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[45](limit, state, cost)) end -- TokenBucket.waitForSlot
+                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[46](limit, state, cost)) end -- TokenBucket.waitForSlot
                     if waitUs > 0 then
                       waits = waits or {}
                       waits[index] = waitUs
@@ -1253,7 +1253,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[6] = function(key, flags, details) -- PartAnswer.push
                   local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[52](key) or 0 -- Holds.heldUnits
+                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[53](key) or 0 -- Holds.heldUnits
                   if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                   length = length + 1
                   items[length] = flags
@@ -1285,7 +1285,7 @@ if nextKey or list and list[commandAt] then
                     local waits, units = details.waits, details.units
                     for index, limit in ipairs(key.policy.limits) do
                       local mark = units and key.states[index][limit.algorithm.mark] or 0
-                      if details.refunds and limit.isTokenBucket then mark = F[115](details.refunds[index], mark) end -- Refunds.markTaken
+                      if details.refunds and limit.isTokenBucket then mark = F[116](details.refunds[index], mark) end -- Refunds.markTaken
                       do
                         local waitUs = waits and waits[index] or 0
                         do
@@ -1315,15 +1315,15 @@ if nextKey or list and list[commandAt] then
                   if code == 'tb' or code == 'lb' then
                     algorithm = F[17]() -- TokenBucket.define
                   elseif code == 'fw' then
-                    algorithm = F[34]() -- FixedWindow.define
+                    algorithm = F[35]() -- FixedWindow.define
                   elseif code == 'sw' then
-                    algorithm = F[43]() -- SlidingWindow.define
+                    algorithm = F[44]() -- SlidingWindow.define
                   elseif code == 'cw' then
                     algorithm = F[22]() -- CalendarWindow.define
                   elseif code == 'sl' then
-                    algorithm = F[41]() -- SlidingLog.define
+                    algorithm = F[42]() -- SlidingLog.define
                   elseif code == 'cc' then
-                    algorithm = F[30]() -- Concurrency.define
+                    algorithm = F[31]() -- Concurrency.define
                   else
                     return nil
                   end
@@ -1355,15 +1355,15 @@ if nextKey or list and list[commandAt] then
                       options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
                       break
                     end
-                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[65](position, ttlUs, request, hash), isReservation, waiter and F[108](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[66](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
                   until true
                   local isRetry
                   repeat
-                    if options_record and values[options_record.position] and F[78](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                    if options_record and values[options_record.position] and F[79](parts, options_record, options_permit) then -- Answers.repeatRecorded
                       isRetry = true
                       break
                     end
-                    isRetry = options_permit and not options_isNewPermit and F[79](parts, options_permit) -- Answers.repeatHeld
+                    isRetry = options_permit and not options_isNewPermit and F[80](parts, options_permit) -- Answers.repeatHeld
                   until true
                   if isRetry then return end
                   local waitUs, delays
@@ -1375,7 +1375,7 @@ if nextKey or list and list[commandAt] then
                       local key = changed[position] or F[3](position, false) -- readKey
                       changed[position] = key
                       local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
-                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[72](options_waiter, index, delay) end -- yieldToOlder
+                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[73](options_waiter, index, delay) end -- yieldToOlder
                       if delay then
                         delays2 = delays2 or {}
                         delays2[index] = delay
@@ -1413,7 +1413,7 @@ if nextKey or list and list[commandAt] then
                                   addition = nil
                                   break
                                 end
-                                local held = F[52](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                                local held = F[53](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                                 if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
                                   addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                                   break
@@ -1429,7 +1429,7 @@ if nextKey or list and list[commandAt] then
                                 end
                                 addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
                               until true
-                              local total = addition and F[138](key, addition) -- Tallies.add
+                              local total = addition and F[139](key, addition) -- Tallies.add
                               if not addition or total > limit.capacity then isCertain = true end
                             end
                           end
@@ -1443,7 +1443,7 @@ if nextKey or list and list[commandAt] then
                           local delay = delays2[index] or { waitUs = 0 }
                           delay.blockedUs = caller.blockedUs
                           if blockUs > 0 and caller.hasCertainExcess then
-                            F[106](key, blockUs) -- Metadata.block
+                            F[107](key, blockUs) -- Metadata.block
                             delay.blockedUs = blockUs
                           end
                           delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
@@ -1451,24 +1451,24 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                     end
-                    waitUs, delays = F[73](parts, delays2), delays2 -- longestWait
+                    waitUs, delays = F[74](parts, delays2), delays2 -- longestWait
                   until true
                   local isAllowed = waitUs == 0
                   if options_waiter then
-                    for _2, place in ipairs(options_waiter.places) do
-                      local oldest = F[109](place) -- readOldest
-                      local isOwn = oldest and oldest.limiterId == options_waiter.limiterId
+                    for _2, queue in ipairs(options_waiter.queues) do
+                      local oldest = F[110](queue) -- readOldest
+                      local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
                       if isAllowed then
-                        if isOwn then
-                          values[place.position] = false
-                          call('DEL', KEYS[place.position])
+                        if isSameLimiter then
+                          values[queue.entryPosition] = false
+                          call('DEL', KEYS[queue.entryPosition])
                         end
-                      elseif place.keepUs > 0 and (not oldest or isOwn or options_waiter.since < oldest.since) then
+                      elseif queue.keepUs > 0 and (not oldest or isSameLimiter or options_waiter.since < oldest.since) then
                         do
-                          local ttlUs = place.keepUs + 250000
+                          local ttlUs = queue.keepUs + 250000
                           local value = pack('<ddd', options_waiter.since, options_waiter.headStartUs, now + ttlUs) .. options_waiter.limiterId
-                          values[place.position] = value
-                          call('SET', KEYS[place.position], value, 'PX', string.format('%d', ttlUs / 1000 + 1000))
+                          values[queue.entryPosition] = value
+                          call('SET', KEYS[queue.entryPosition], value, 'PX', string.format('%d', ttlUs / 1000 + 1000))
                         end
                       end
                     end
@@ -1527,7 +1527,7 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                     else
-                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[110](options_waiter, index) -- OldestWaiters.isBehind
+                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[111](options_waiter, index) -- OldestWaiters.isBehind
                       local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
                       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
                     end
@@ -1540,7 +1540,7 @@ if nextKey or list and list[commandAt] then
                       local recordedParts2 = table.concat(recordedParts)
                       local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                       local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                      local shortened = F[65](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                      local shortened = F[66](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                       F[12](shortened, 'D', recordedParts2) -- Records.write
                     end
                   end
@@ -1551,12 +1551,12 @@ if nextKey or list and list[commandAt] then
                   for index = 1, #limits do
                     local limit, state = limits[index], states[index]
                     local units, take = cost, limit.algorithm.take
-                    if limit.isSoft then units, take = F[53](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                    if limit.isSoft then units, take = F[54](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                     if units > 0 then take(limit, state, units, permit) end
                     if unitsByLimit then unitsByLimit[index] = units end
                   end
                   local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[107](key) end -- Metadata.storeChoice
+                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[108](key) end -- Metadata.storeChoice
                 end
               else
                 F[11] = function(keyName, rules, cost, answerAt) -- Records.encodePart
@@ -1567,7 +1567,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(record, status, encodedParts) -- Records.write
                   local ttlUs = record.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
-                  F[67](record.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[68](record.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1613,7 +1613,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[118](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[119](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
@@ -1634,22 +1634,22 @@ if nextKey or list and list[commandAt] then
                     local untilFullUs = state[1] - now
                     if untilFullUs < (state[2] / limit.units - 2) * limit.wholeUs or untilFullUs < 0 then return end
                     local ceiling = (state[2] - state[2] % limit.units) / limit.units
-                    local parts = ceiling * limit.partUs
-                    local part = parts % limit.units
-                    local maxUs = ceiling * limit.wholeUs + (parts - part) / limit.units
-                    if untilFullUs > maxUs or untilFullUs == maxUs and state[2] % limit.units > part then state[1], state[2] = now + maxUs, ceiling * limit.units + part end
+                    local restSum = ceiling * limit.partUs
+                    local rest = restSum % limit.units
+                    local maxUs = ceiling * limit.wholeUs + (restSum - rest) / limit.units
+                    if untilFullUs > maxUs or untilFullUs == maxUs and state[2] % limit.units > rest then state[1], state[2] = now + maxUs, ceiling * limit.units + rest end
                   end, wait = function(limit, state, cost)
                     local spare, untilFullUs = limit.capacity - cost, state[1] - now
                     if spare < 0 then return 2 ^ 1024 end
                     if untilFullUs < spare * limit.wholeUs or cost == 0 then return 0 end
-                    local parts = spare * limit.partUs
-                    local part = parts % limit.units
-                    local spareUs = spare * limit.wholeUs + (parts - part) / limit.units
-                    local waitUs = state[2] % limit.units - part > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+                    local restSum = spare * limit.partUs
+                    local rest = restSum % limit.units
+                    local spareUs = spare * limit.wholeUs + (restSum - rest) / limit.units
+                    local waitUs = state[2] % limit.units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
                   end, take = F[18], charge = function(limit, state, count) -- takeFromBucket
                     local used = F[19](limit, state) -- consumedOfBucket
-                    local charged = math.min(count, math.min(2 * limit.capacity, F[44](limit)) - used) -- maxUnits
+                    local charged = math.min(count, math.min(2 * limit.capacity, F[45](limit)) - used) -- maxUnits
                     if charged > 0 then
                       F[18](limit, state, charged) -- takeFromBucket
                       local ceiling = math.max(used + charged, limit.capacity)
@@ -1657,23 +1657,23 @@ if nextKey or list and list[commandAt] then
                     end
                   end, give = function(limit, state, count, mark, isRollback)
                     if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.wholeUs > 0) then return 0 end
-                    local given = count <= limit.capacity and count or math.min(count, F[44](limit)) -- maxUnits
-                    local parts = given * limit.partUs
-                    local part = parts % limit.units
-                    local givenUs, givenPart = given * limit.wholeUs + (parts - part) / limit.units, part
-                    if givenUs >= mark - now then givenUs, givenPart = mark > now and mark - now or 0, 0 end
+                    local given = count <= limit.capacity and count or math.min(count, F[45](limit)) -- maxUnits
+                    local restSum = given * limit.partUs
+                    local rest = restSum % limit.units
+                    local givenUs, givenRest = given * limit.wholeUs + (restSum - rest) / limit.units, rest
+                    if givenUs >= mark - now then givenUs, givenRest = mark > now and mark - now or 0, 0 end
                     local gainedUs
                     repeat
                       local oldFullAt = state[1]
-                      local fullAt, rest = oldFullAt - givenUs, state[2] % limit.units - givenPart
-                      if rest < 0 then fullAt, rest = fullAt - 1, rest + limit.units end
+                      local fullAt, rest2 = oldFullAt - givenUs, state[2] % limit.units - givenRest
+                      if rest2 < 0 then fullAt, rest2 = fullAt - 1, rest2 + limit.units end
                       if fullAt < now then
                         state[1], state[2] = 0, 0
                         gainedUs = oldFullAt > now and oldFullAt - now + 1 or 0
                         break
                       end
-                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.units) / limit.units * limit.units + rest
-                      gainedUs = givenPart > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
+                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.units) / limit.units * limit.units + rest2
+                      gainedUs = givenRest > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
                     until true
                     return gainedUs
                   end, consumed = F[19], unusedFrom = function(limit, state) -- consumedOfBucket
@@ -1682,9 +1682,9 @@ if nextKey or list and list[commandAt] then
                 end
                 F[18] = function(limit, state, count) -- takeFromBucket
                   if state[1] < now then state[1], state[2] = now, 0 end
-                  local parts = count * limit.partUs + state[2] % limit.units
-                  local rest = parts % limit.units
-                  state[1] = state[1] + count * limit.wholeUs + (parts - rest) / limit.units
+                  local restSum = count * limit.partUs + state[2] % limit.units
+                  local rest = restSum % limit.units
+                  state[1] = state[1] + count * limit.wholeUs + (restSum - rest) / limit.units
                   state[2] = limit.capacity * limit.units + rest
                 end
                 F[19] = function(limit, state) -- consumedOfBucket
@@ -1694,10 +1694,10 @@ if nextKey or list and list[commandAt] then
                   local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
                   local used = math.max(estimate - 3, 0)
                   while true do
-                    local parts = used * limit.partUs
-                    local part = parts % limit.units
-                    local usedUs = used * limit.wholeUs + (parts - part) / limit.units
-                    if not (untilFullUs > usedUs or untilFullUs == usedUs and rest > part) then return used end
+                    local restSum = used * limit.partUs
+                    local rest2 = restSum % limit.units
+                    local usedUs = used * limit.wholeUs + (restSum - rest2) / limit.units
+                    if not (untilFullUs > usedUs or untilFullUs == usedUs and rest > rest2) then return used end
                     used = used + 1
                   end
                 end
@@ -1744,18 +1744,18 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[47], charge = F[48], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[48], charge = F[49], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
                     state[2], state[5] = state[2] - given, state[5] - given
                   else
-                    F[49](limit, state, units, start) -- WindowCount.give
+                    F[50](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
@@ -1801,21 +1801,29 @@ if nextKey or list and list[commandAt] then
                 return tonumber(string.match(member, '^(%d+):'))
               end
             else
-              F[28] = function(limit, state) -- refreshEnds
-                local skip = limit.skip
-                local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
-                if not firstScore then
-                  state[1], state[2], state[3], state[4] = 0, 0, 0, 0
-                  return
+              F[28] = function(limit, id, score) -- unitsBesideLocator
+                for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
+                  local units, memberId = string.match(member, '^(%d+):(.*)$')
+                  if memberId == id and member ~= '0:' .. id then return tonumber(units) end
                 end
-                local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
-                local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
-                state[2] = math.min(tonumber(firstScore), latest)
-                state[3] = math.min(tonumber(lastScore), latest)
+                return nil
               end
             end
           elseif n <= 29 then
-            F[29] = function(limit, state, units, id) -- putPermit
+            F[29] = function(limit, state) -- refreshEnds
+              local skip = limit.skip
+              local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
+              if not firstScore then
+                state[1], state[2], state[3], state[4] = 0, 0, 0, 0
+                return
+              end
+              local lastScore = call('ZREVRANGE', limit.entries, 0, 0, 'WITHSCORES')[2]
+              local latest = limit.isReadOnly and now + state[4] or 2 ^ 1024
+              state[2] = math.min(tonumber(firstScore), latest)
+              state[3] = math.min(tonumber(lastScore), latest)
+            end
+          else
+            F[30] = function(limit, state, units, id) -- putPermit
               local ends = now + limit.ttlUs
               local score = F[25](ends) -- scoreOf
               if units == 1 then
@@ -1826,106 +1834,105 @@ if nextKey or list and list[commandAt] then
               if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
               return ends
             end
-          else
-            F[30] = function() -- Concurrency.define
-              return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
-                return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
-              end, parseRule = function(rule)
-                return rule == 'cc' and {}
-              end, advance = function(limit, state)
-                if state[1] == 0 then return end
-                if state[3] > now + state[4] then
-                  if not limit.isReadOnly then
-                    local latest = F[25](now + state[4]) -- scoreOf
-                    for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
-                      call('ZADD', limit.entries, latest, member)
-                    end
-                  end
-                  F[28](limit, state) -- refreshEnds
-                end
-                if now >= state[2] then
-                  do
-                    local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
-                    for _2, member in ipairs(ended) do
-                      state[1] = state[1] - F[27](member) -- unitsOf
-                    end
-                    if limit.isReadOnly then
-                      limit.skip = #ended
-                    else
-                      call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
-                    end
-                    F[28](limit, state) -- refreshEnds
-                  end
-                end
-              end, wait = function(limit, state, cost)
-                if cost > limit.capacity then return 2 ^ 1024 end
-                local missing = state[1] + cost - limit.capacity
-                if cost == 0 or missing <= 0 then return 0 end
-                if missing == 1 then return state[2] - now end
-                local from = limit.skip
-                repeat
-                  local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
-                  for index = 1, #chunk, 2 do
-                    local member, score = chunk[index], chunk[index + 1]
-                    missing = missing - F[27](member) -- unitsOf
-                    if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
-                  end
-                  from = from + 32
-                until #chunk < 64
-                return 2 ^ 1024
-              end, take = function(limit, state, units, id)
-                if not id then return end
-                local ends = F[29](limit, state, units, id) -- putPermit
-                limit.mayLackExpiry = true
-                if state[1] == 0 or ends < state[2] then state[2] = ends end
-                if ends > state[3] then state[3] = ends end
-                state[1] = state[1] + units
-              end, charge = function()
-              end, give = function()
-              end, consumed = function(_limit, state)
-                return state[1]
-              end, unusedFrom = function(_limit, state)
-                return state[1] > 0 and state[3] or 0
-              end }
-            end
           end
         elseif n <= 38 then
           if n <= 34 then
             if n <= 32 then
               if n <= 31 then
-                F[31] = function(limit, state, id) -- Concurrency.find
+                F[31] = function() -- Concurrency.define
+                  return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
+                    return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
+                  end, parseRule = function(rule)
+                    return rule == 'cc' and {}
+                  end, advance = function(limit, state)
+                    if state[1] == 0 then return end
+                    if state[3] > now + state[4] then
+                      if not limit.isReadOnly then
+                        local latest = F[25](now + state[4]) -- scoreOf
+                        for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
+                          call('ZADD', limit.entries, latest, member)
+                        end
+                      end
+                      F[29](limit, state) -- refreshEnds
+                    end
+                    if now >= state[2] then
+                      do
+                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                        for _2, member in ipairs(ended) do
+                          state[1] = state[1] - F[27](member) -- unitsOf
+                        end
+                        if limit.isReadOnly then
+                          limit.skip = #ended
+                        else
+                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                        end
+                        F[29](limit, state) -- refreshEnds
+                      end
+                    end
+                  end, wait = function(limit, state, cost)
+                    if cost > limit.capacity then return 2 ^ 1024 end
+                    local missing = state[1] + cost - limit.capacity
+                    if cost == 0 or missing <= 0 then return 0 end
+                    if missing == 1 then return state[2] - now end
+                    local from = limit.skip
+                    repeat
+                      local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
+                      for index = 1, #chunk, 2 do
+                        local member, score = chunk[index], chunk[index + 1]
+                        missing = missing - F[27](member) -- unitsOf
+                        if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
+                      end
+                      from = from + 32
+                    until #chunk < 64
+                    return 2 ^ 1024
+                  end, take = function(limit, state, units, id)
+                    if not id then return end
+                    local ends = F[30](limit, state, units, id) -- putPermit
+                    limit.mayLackExpiry = true
+                    if state[1] == 0 or ends < state[2] then state[2] = ends end
+                    if ends > state[3] then state[3] = ends end
+                    state[1] = state[1] + units
+                  end, charge = function()
+                  end, give = function()
+                  end, consumed = function(_limit, state)
+                    return state[1]
+                  end, unusedFrom = function(_limit, state)
+                    return state[1] > 0 and state[3] or 0
+                  end }
+                end
+              else
+                F[32] = function(limit, state, id) -- Concurrency.find
                   if state[1] == 0 then return nil end
                   local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
                   local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
                   if ends <= now then return nil end
                   if singleScore then return 1, ends end
-                  for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, F[25](ends), F[25](ends))) do -- scoreOf, scoreOf
-                    local units, memberId = string.match(member, '^(%d+):(.*)$')
-                    if memberId == id and units ~= '0' then return tonumber(units), ends end
-                  end
-                  return nil
-                end
-              else
-                F[32] = function(limit, state, id) -- Concurrency.release
-                  local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-                  local units = wasSingle and 1 or F[31](limit, state, id) -- Concurrency.find
-                  if not units then return nil end
-                  if units > 1 then call('ZREM', limit.entries, F[26](units, id), '0:' .. id) end -- memberOf
-                  state[1] = state[1] - units
-                  F[28](limit, state) -- refreshEnds
-                  return units, now
+                  local units = F[28](limit, id, F[25](ends)) -- unitsBesideLocator, scoreOf
+                  return units, units and ends
                 end
               end
             elseif n <= 33 then
-              F[33] = function(limit, state, id) -- Concurrency.extend
-                local units = F[31](limit, state, id) -- Concurrency.find
+              F[33] = function(limit, state, id) -- Concurrency.release
+                local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
+                local units = wasSingle and 1 or F[32](limit, state, id) -- Concurrency.find
                 if not units then return nil end
-                local ends = F[29](limit, state, units, id) -- putPermit
-                F[28](limit, state) -- refreshEnds
-                return units, ends
+                if units > 1 then call('ZREM', limit.entries, F[26](units, id), '0:' .. id) end -- memberOf
+                state[1] = state[1] - units
+                F[29](limit, state) -- refreshEnds
+                return units, now
               end
             else
-              F[34] = function() -- FixedWindow.define
+              F[34] = function(limit, state, id) -- Concurrency.extend
+                local units = F[32](limit, state, id) -- Concurrency.find
+                if not units then return nil end
+                local ends = F[30](limit, state, units, id) -- putPermit
+                F[29](limit, state) -- refreshEnds
+                return units, ends
+              end
+            end
+          elseif n <= 36 then
+            if n <= 35 then
+              F[35] = function() -- FixedWindow.define
                 return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
                   return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
                 end, parseRule = function(rule, numbersIn)
@@ -1937,14 +1944,12 @@ if nextKey or list and list[commandAt] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                   return state[1] + limit.windowUs - now
-                end, take = F[47], charge = F[48], give = F[49], consumed = F[46], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                end, take = F[48], charge = F[49], give = F[50], consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                   return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
-            end
-          elseif n <= 36 then
-            if n <= 35 then
-              F[35] = function(limit, visit) -- visitOldest
+            else
+              F[36] = function(limit, visit) -- visitOldest
                 local from = limit.skip
                 repeat
                   local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
@@ -1955,18 +1960,18 @@ if nextKey or list and list[commandAt] then
                   from = from + 32
                 until #chunk < 32
               end
-            else
-              F[36] = function(limit, index) -- instantAt
-                local entry = call('LINDEX', limit.entries, index)
-                return entry and unpackNumbers('<dd', entry) or 0
-              end
             end
           elseif n <= 37 then
-            F[37] = function(limit, instant) -- searchEntry
+            F[37] = function(limit, index) -- instantAt
+              local entry = call('LINDEX', limit.entries, index)
+              return entry and unpackNumbers('<dd', entry) or 0
+            end
+          else
+            F[38] = function(limit, instant) -- searchEntry
               local low, high = -call('LLEN', limit.entries), -1
               while low < high do
                 local middle = math.ceil((low + high) / 2)
-                if F[36](limit, middle) <= instant then -- instantAt
+                if F[37](limit, middle) <= instant then -- instantAt
                   low = middle
                 else
                   high = middle - 1
@@ -1974,20 +1979,20 @@ if nextKey or list and list[commandAt] then
               end
               return high
             end
-          else
-            F[38] = function(limit, state) -- clearLog
-              state[1], state[2], state[3] = 0, 0, 0
-              if limit.isReadOnly then
-                limit.skip = 2 ^ 31
-              else
-                F[50](limit.entries) -- Entries.delete
-              end
-            end
           end
         elseif n <= 42 then
           if n <= 40 then
             if n <= 39 then
-              F[39] = function(limit, state, units, earliest, movesNewest) -- addEntry
+              F[39] = function(limit, state) -- clearLog
+                state[1], state[2], state[3] = 0, 0, 0
+                if limit.isReadOnly then
+                  limit.skip = 2 ^ 31
+                else
+                  F[51](limit.entries) -- Entries.delete
+                end
+              end
+            else
+              F[40] = function(limit, state, units, earliest, movesNewest) -- addEntry
                 local instant = math.max(earliest, state[2])
                 local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
                 local newest = isShared and call('LINDEX', limit.entries, -1)
@@ -2002,30 +2007,30 @@ if nextKey or list and list[commandAt] then
                   limit.mayLackExpiry = true
                 end
               end
-            else
-              F[40] = function(limit, state) -- dropExpired
-                local dropped, unitsLeft, oldestAt = 0, state[1], nil
-                F[35](limit, function(instant, units) -- visitOldest
-                  if not (now - instant >= limit.windowUs) then
-                    oldestAt = instant
-                    return true
-                  end
-                  dropped, unitsLeft = dropped + 1, unitsLeft - units
-                end)
-                if not oldestAt then
-                  F[38](limit, state) -- clearLog
-                  return
-                end
-                if limit.isReadOnly then
-                  limit.skip = limit.skip + dropped
-                else
-                  call('LTRIM', limit.entries, dropped, -1)
-                end
-                state[1], state[3] = unitsLeft, oldestAt
-              end
             end
           elseif n <= 41 then
-            F[41] = function() -- SlidingLog.define
+            F[41] = function(limit, state) -- dropExpired
+              local dropped, unitsLeft, oldestAt = 0, state[1], nil
+              F[36](limit, function(instant, units) -- visitOldest
+                if not (now - instant >= limit.windowUs) then
+                  oldestAt = instant
+                  return true
+                end
+                dropped, unitsLeft = dropped + 1, unitsLeft - units
+              end)
+              if not oldestAt then
+                F[39](limit, state) -- clearLog
+                return
+              end
+              if limit.isReadOnly then
+                limit.skip = limit.skip + dropped
+              else
+                call('LTRIM', limit.entries, dropped, -1)
+              end
+              state[1], state[3] = unitsLeft, oldestAt
+            end
+          else
+            F[42] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
               end, parseRule = function(rule, numbersIn)
@@ -2034,14 +2039,14 @@ if nextKey or list and list[commandAt] then
                 local units = state[1]
                 if units == 0 then return end
                 if state[2] - now > limit.windowUs then
-                  F[38](limit, state) -- clearLog
-                  F[39](limit, state, units, now) -- addEntry
+                  F[39](limit, state) -- clearLog
+                  F[40](limit, state, units, now) -- addEntry
                 elseif not (now - state[3] >= limit.windowUs) then
                   return
                 elseif now - state[2] >= limit.windowUs then
-                  F[38](limit, state) -- clearLog
+                  F[39](limit, state) -- clearLog
                 else
-                  F[40](limit, state) -- dropExpired
+                  F[41](limit, state) -- dropExpired
                 end
               end, wait = function(limit, state, cost)
                 if cost > limit.capacity then return 2 ^ 1024 end
@@ -2049,7 +2054,7 @@ if nextKey or list and list[commandAt] then
                 if cost == 0 or missing <= 0 then return 0 end
                 local lastNeededAt = state[3]
                 if missing > 1 then
-                  F[35](limit, function(instant, units) -- visitOldest
+                  F[36](limit, function(instant, units) -- visitOldest
                     lastNeededAt, missing = instant, missing - units
                     return missing <= 0
                   end)
@@ -2057,16 +2062,16 @@ if nextKey or list and list[commandAt] then
                 end
                 return lastNeededAt + limit.windowUs - now
               end, take = function(limit, state, units)
-                F[39](limit, state, units, now) -- addEntry
+                F[40](limit, state, units, now) -- addEntry
               end, charge = function(limit, state, units)
                 local charged = math.min(units, 4000000000000000 - state[1])
                 if charged <= 0 then return end
                 local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
                 if isFull and limit.isSoft then
                   local stepUs = limit.windowUs / 100
-                  F[39](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+                  F[40](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
                 else
-                  F[39](limit, state, charged, now, isFull) -- addEntry
+                  F[40](limit, state, charged, now, isFull) -- addEntry
                 end
               end, give = function(limit, state, units, takenAt)
                 if takenAt == 2 ^ 1024 then
@@ -2093,7 +2098,7 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   do
-                    local index = takenAt < state[2] and F[37](limit, takenAt) or -1 -- searchEntry
+                    local index = takenAt < state[2] and F[38](limit, takenAt) or -1 -- searchEntry
                     while units > 0 and state[1] > 0 do
                       local entry = call('LINDEX', limit.entries, index)
                       if not entry then break end
@@ -2118,23 +2123,23 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                state[3] = F[36](limit, 0) -- instantAt
-                state[2] = F[36](limit, -1) -- instantAt
+                state[3] = F[37](limit, 0) -- instantAt
+                state[2] = F[37](limit, -1) -- instantAt
               end, consumed = function(_limit, state)
                 return state[1]
               end, unusedFrom = function(limit, state)
                 return state[1] > 0 and state[2] + limit.windowUs or 0
               end }
             end
-          else
-            F[42] = function(limit, state) -- consumed
-              local leftUs = state[1] + limit.windowUs - now
-              return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
-            end
           end
         elseif n <= 44 then
           if n <= 43 then
-            F[43] = function() -- SlidingWindow.define
+            F[43] = function(limit, state) -- consumed
+              local leftUs = state[1] + limit.windowUs - now
+              return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
+            end
+          else
+            F[44] = function() -- SlidingWindow.define
               return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
                 return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
               end, parseRule = function(rule, numbersIn)
@@ -2165,8 +2170,8 @@ if nextKey or list and list[commandAt] then
                   leftUs = leftUs + 1
                 end
                 return windowEnd - leftUs - now
-              end, take = F[47], charge = function(limit, state, units) -- WindowCount.take
-                local room = 4000000000000000 - F[42](limit, state) -- consumed
+              end, take = F[48], charge = function(limit, state, units) -- WindowCount.take
+                local room = 4000000000000000 - F[43](limit, state) -- consumed
                 state[2] = state[2] + math.max(math.min(units, room), 0)
               end, give = function(limit, state, units, takenAt)
                 local toPrevious = 0
@@ -2176,111 +2181,111 @@ if nextKey or list and list[commandAt] then
                   if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
                 elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
                 state[3] = math.max(state[3] - toPrevious, 0)
-              end, consumed = F[42], unusedFrom = function(limit, state) -- consumed
+              end, consumed = F[43], unusedFrom = function(limit, state) -- consumed
                 if state[2] > 0 then return state[1] + 2 * limit.windowUs end
                 return state[3] > 0 and state[1] + limit.windowUs or 0
               end }
             end
-          else
-            F[44] = function(limit) -- maxUnits
-              local exact = math.floor(2 ^ 52 / limit.units)
-              local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
-              return math.max(limit.capacity, math.min(exact, inTime))
-            end
           end
         elseif n <= 45 then
-          F[45] = function(limit, state, cost) -- TokenBucket.waitForSlot
+          F[45] = function(limit) -- maxUnits
+            local exact = math.floor(2 ^ 52 / limit.units)
+            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
+            return math.max(limit.capacity, math.min(exact, inTime))
+          end
+        else
+          F[46] = function(limit, state, cost) -- TokenBucket.waitForSlot
             local delayUs = state[2] % limit.units > 0 and state[1] - now + 1 or state[1] - now
             local leadUs = cost * limit.wholeUs < 100000 and 5000 or 0
             return math.max(delayUs - leadUs, 0)
-          end
-        else
-          F[46] = function(_limit, state) -- WindowCount.consumed
-            return state[2]
           end
         end
       elseif n <= 61 then
         if n <= 53 then
           if n <= 49 then
             if n <= 47 then
-              F[47] = function(_limit, state, units) -- WindowCount.take
-                state[2] = state[2] + units
+              F[47] = function(_limit, state) -- WindowCount.consumed
+                return state[2]
               end
             elseif n <= 48 then
-              F[48] = function(_limit, state, units) -- WindowCount.charge
-                local capped = math.min(state[2] + units, 4000000000000000)
-                state[2] = math.max(state[2], capped)
+              F[48] = function(_limit, state, units) -- WindowCount.take
+                state[2] = state[2] + units
               end
             else
-              F[49] = function(_limit, state, units, takenAt) -- WindowCount.give
-                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
+              F[49] = function(_limit, state, units) -- WindowCount.charge
+                local capped = math.min(state[2] + units, 4000000000000000)
+                state[2] = math.max(state[2], capped)
               end
             end
           elseif n <= 51 then
             if n <= 50 then
-              F[50] = function(name) -- Entries.delete
-                if call('EXISTS', name) == 1 then call('DEL', name) end
+              F[50] = function(_limit, state, units, takenAt) -- WindowCount.give
+                if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
             else
-              F[51] = function(key) -- Holds.list
-                local entries, holds = key.ledger and key.ledger.entries or '', {}
-                for offset = 1, #entries, 40 do
-                  local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
-                  if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
-                end
-                return holds
+              F[51] = function(name) -- Entries.delete
+                if call('EXISTS', name) == 1 then call('DEL', name) end
               end
             end
           elseif n <= 52 then
-            F[52] = function(key, since) -- Holds.heldUnits
+            F[52] = function(key) -- Holds.list
+              local entries, holds = key.ledger and key.ledger.entries or '', {}
+              for offset = 1, #entries, 40 do
+                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
+                if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
+              end
+              return holds
+            end
+          else
+            F[53] = function(key, since) -- Holds.heldUnits
               if not key.ledger then return 0 end
               local total = 0
-              for _2, hold in ipairs(F[51](key)) do -- Holds.list
+              for _2, hold in ipairs(F[52](key)) do -- Holds.list
                 if not since or hold.periodStart >= since then total = total + hold.units end
               end
               return total
-            end
-          else
-            F[53] = function(limit, state, units) -- unitsToTake
-              if not (limit.isSoft and limit.isTokenBucket) then return units end
-              local left = limit.capacity - limit.algorithm.consumed(limit, state)
-              return math.min(units, math.max(left, 0))
             end
           end
         elseif n <= 57 then
           if n <= 55 then
             if n <= 54 then
-              F[54] = function(key, units) -- KeyState.charge
+              F[54] = function(limit, state, units) -- unitsToTake
+                if not (limit.isSoft and limit.isTokenBucket) then return units end
+                local left = limit.capacity - limit.algorithm.consumed(limit, state)
+                return math.min(units, math.max(left, 0))
+              end
+            else
+              F[55] = function(key, units) -- KeyState.charge
                 for index, limit in ipairs(key.limits) do
                   local state = key.states[index]
                   limit.algorithm.advance(limit, state)
-                  limit.algorithm.charge(limit, state, F[53](limit, state, units)) -- unitsToTake
+                  limit.algorithm.charge(limit, state, F[54](limit, state, units)) -- unitsToTake
                 end
-              end
-            else
-              F[55] = function(policy, value, offset) -- readStates
-                local states, limits = { nil }, policy.limits
-                for index = 1, #limits do
-                  local algorithm = limits[index].algorithm
-                  local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-                  if not state then
-                    states = nil
-                    break
-                  end
-                  states[index] = state
-                  offset = offset + 8 * algorithm.width
-                end
-                return states, offset
               end
             end
           elseif n <= 56 then
-            F[56] = function(key) -- readUnusualValue
+            F[56] = function(policy, value, offset) -- readStates
+              local states, limits = { nil }, policy.limits
+              for index = 1, #limits do
+                local algorithm = limits[index].algorithm
+                local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                if not state then
+                  states = nil
+                  break
+                end
+                states[index] = state
+                offset = offset + 8 * algorithm.width
+              end
+              return states, offset
+            end
+          else
+            F[57] = function(key) -- readUnusualValue
               local policy, value = key.policy, key.value
               local rulesAt
               repeat
                 local offset = 1
                 if string.sub(key.value, 1, #'!') == '!' then
-                  offset = F[103](key) -- readBlockAndInactive
+                  offset = F[104](key) -- readBlockAndInactive
                   if not offset then
                     rulesAt = nil
                     break
@@ -2291,7 +2296,7 @@ if nextKey or list and list[commandAt] then
                   rulesAt = offset
                   break
                 end
-                F[102](key).choice = choice -- unshare
+                F[103](key).choice = choice -- unshare
                 rulesAt = rulesAt2
               until true
               if not rulesAt then return false end
@@ -2299,67 +2304,67 @@ if nextKey or list and list[commandAt] then
               local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
               local states, ledgerAt
               if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-                states, ledgerAt = F[55](policy, value, statesAt) -- readStates
+                states, ledgerAt = F[56](policy, value, statesAt) -- readStates
               else
-                states, ledgerAt = F[85](key, rulesAt) -- ChangedLimits.carryOver
+                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
               end
               if not states then return false end
               key.states = states
               if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
               return true
             end
-          else
-            F[57] = function(count) -- Numbers.formatOf
-              return '<' .. string.rep('d', count)
-            end
           end
         elseif n <= 59 then
           if n <= 58 then
-            F[58] = function(count) -- Numbers.zeros
+            F[58] = function(count) -- Numbers.formatOf
+              return '<' .. string.rep('d', count)
+            end
+          else
+            F[59] = function(count) -- Numbers.zeros
               local numbers = { nil, nil, nil, nil }
               for index = 1, count do
                 numbers[index] = 0
               end
               return numbers
             end
-          else
-            F[59] = function(key, action, id) -- onActiveLimits
-              local firstUnits, firstEnd = nil, 2 ^ 1024
-              for index = 1, #key.limits do
-                local limit, state = key.limits[index], key.states[index]
-                limit.algorithm.advance(limit, state)
-                if limit.kind == 'concurrency' then
-                  local units, ends = action(limit, state, id)
-                  if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
-                end
-              end
-              return firstUnits, firstEnd
-            end
           end
         elseif n <= 60 then
-          F[60] = function(count, action, id) -- onInactiveCount
-            if action ~= F[31] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
-            return action(count.limit, count.state, id)
-          end
-        else
-          F[61] = function(key, action, id) -- onAllLimits
-            local isHeld = key.policy.hasPermits and F[59](key, action, id) ~= nil -- onActiveLimits
-            if key.metadata.inactiveUntil <= now then return isHeld end
-            local inactive = F[104](key) -- Metadata.loadInactive
-            for _2, count in ipairs(inactive) do
-              if count.limit.kind == 'concurrency' then
-                local hasSucceeded, units = pcall(F[60], count, action, id) -- onInactiveCount
-                if hasSucceeded and units then isHeld = true end
+          F[60] = function(key, action, id) -- onActiveLimits
+            local firstUnits, firstEnd = nil, 2 ^ 1024
+            for index = 1, #key.limits do
+              local limit, state = key.limits[index], key.states[index]
+              limit.algorithm.advance(limit, state)
+              if limit.kind == 'concurrency' then
+                local units, ends = action(limit, state, id)
+                if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
               end
             end
-            return isHeld
+            return firstUnits, firstEnd
+          end
+        else
+          F[61] = function(count, action, id) -- onInactiveCount
+            if action ~= F[32] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
+            return action(count.limit, count.state, id)
           end
         end
       elseif n <= 69 then
         if n <= 65 then
           if n <= 63 then
             if n <= 62 then
-              F[62] = function(key) -- needsNoCleanup
+              F[62] = function(key, action, id) -- onAllLimits
+                local isHeld = key.policy.hasPermits and F[60](key, action, id) ~= nil -- onActiveLimits
+                if key.metadata.inactiveUntil <= now then return isHeld end
+                local inactive = F[105](key) -- Metadata.loadInactive
+                for _2, count in ipairs(inactive) do
+                  if count.limit.kind == 'concurrency' then
+                    local hasSucceeded, units = pcall(F[61], count, action, id) -- onInactiveCount
+                    if hasSucceeded and units then isHeld = true end
+                  end
+                end
+                return isHeld
+              end
+            else
+              F[63] = function(key) -- needsNoCleanup
                 if not (key.metadata == key.policy.metadata) then return false end
                 local limits = key.policy.limits
                 for index = 1, #limits do
@@ -2368,52 +2373,52 @@ if nextKey or list and list[commandAt] then
                 end
                 return true
               end
-            else
-              F[63] = function(key, id) -- Permits.find
-                local units, ends = F[59](key, F[31], id) -- onActiveLimits, Concurrency.find
-                return units and { units = units, ends = ends }
-              end
             end
           elseif n <= 64 then
-            F[64] = function(position, id) -- Permits.extend
-              if not F[61](F[21](position), F[31], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
-              return F[59](F[2](position), F[33], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
+            F[64] = function(key, id) -- Permits.find
+              local units, ends = F[60](key, F[32], id) -- onActiveLimits, Concurrency.find
+              return units and { units = units, ends = ends }
             end
           else
-            F[65] = function(position, ttlUs, request, hash) -- Records.fromArguments
-              if not position then return nil end
-              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            F[65] = function(position, id) -- Permits.extend
+              if not F[62](F[21](position), F[32], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
+              return F[60](F[2](position), F[34], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
             end
           end
         elseif n <= 67 then
           if n <= 66 then
-            F[66] = function(record) -- Records.isRefund
-              return string.sub(record.request, 1, 1) == '-'
+            F[66] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              if not position then return nil end
+              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
             end
           else
-            F[67] = function(position, value, ttlUs) -- storeRecord
-              values[position] = value
-              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+            F[67] = function(record) -- Records.isRefund
+              return string.sub(record.request, 1, 1) == '-'
             end
           end
         elseif n <= 68 then
-          F[68] = function(position, status, ends) -- Records.setStatusAndEnd
-            local rest = string.sub(values[position], 10)
-            F[67](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
+          F[68] = function(position, value, ttlUs) -- storeRecord
+            values[position] = value
+            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
           end
         else
-          F[69] = function(parts) -- indexByKeyName
-            local byName = {}
-            for _2, part in ipairs(parts) do
-              byName[KEYS[part.position]] = part
-            end
-            return byName
+          F[69] = function(position, status, ends) -- Records.setStatusAndEnd
+            local rest = string.sub(values[position], 10)
+            F[68](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
           end
         end
       elseif n <= 73 then
         if n <= 71 then
           if n <= 70 then
-            F[70] = function(parts, permitId) -- Reservations.settle
+            F[70] = function(parts) -- indexByKeyName
+              local byName = {}
+              for _2, part in ipairs(parts) do
+                byName[KEYS[part.position]] = part
+              end
+              return byName
+            end
+          else
+            F[71] = function(parts, permitId) -- Reservations.settle
               local isDone = false
               for index = 1, #parts do
                 local position = parts[index].recordPosition
@@ -2463,7 +2468,7 @@ if nextKey or list and list[commandAt] then
                             part = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[69](parts) -- indexByKeyName
+                          parts.byKeyName = parts.byKeyName or F[70](parts) -- indexByKeyName
                           part = parts.byKeyName[keyName]
                         until true
                         if part and isOpen then
@@ -2509,7 +2514,7 @@ if nextKey or list and list[commandAt] then
                             local key = changed[position2] or F[3](position2, false) -- readKey
                             changed[position2] = key
                             if trueCost > cost then
-                              F[54](key, trueCost - cost) -- KeyState.charge
+                              F[55](key, trueCost - cost) -- KeyState.charge
                               break
                             end
                             local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2521,7 +2526,7 @@ if nextKey or list and list[commandAt] then
                                   local marks2, lacking2
                                   repeat
                                     local zeros = string.rep('\000', 512)
-                                    local oldCounts = F[89](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                    local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                     if not oldCounts then
                                       marks2, lacking2 = nil
                                       break
@@ -2550,13 +2555,13 @@ if nextKey or list and list[commandAt] then
                                       end
                                       oldMarks, oldLacking = marks3, nil
                                     until true
-                                    F[128](policy) -- Rules.nameLimits
-                                    local kept = F[136](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                    F[129](policy) -- Rules.nameLimits
+                                    local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
                                     local marks3, lacking3 = {}, {}
                                     for index3, limit in ipairs(policy.limits) do
                                       local count2 = kept[index3]
                                       if count2 then
-                                        marks3[index3] = F[111](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                        marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                         lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                       else
                                         marks3[index3], lacking3[index3] = 0, cost
@@ -2612,7 +2617,7 @@ if nextKey or list and list[commandAt] then
                                       local limit2, state2 = key.limits[index3], key.states[index3]
                                       local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                       local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[114](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
                                       local returnsAt
                                       repeat
                                         if mark and refunds then
@@ -2629,7 +2634,7 @@ if nextKey or list and list[commandAt] then
                                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                                         local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[118](key, '') -- Refunds.decode
+                                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
                                         do
                                           local refunds2 = key.ledger.refunds[index3]
                                           local position3 = hasMark and mark or newestMark - givenUs
@@ -2687,8 +2692,8 @@ if nextKey or list and list[commandAt] then
                     isReleased = false
                     break
                   end
-                  if key.policy.hasPermits and F[62](key) then -- needsNoCleanup
-                    local isReleased2 = F[59](key, F[32], permitId) ~= nil -- onActiveLimits, Concurrency.release
+                  if key.policy.hasPermits and F[63](key) then -- needsNoCleanup
+                    local isReleased2 = F[60](key, F[33], permitId) ~= nil -- onActiveLimits, Concurrency.release
                     if isReleased2 then
                       do
                         local limits = key.limits
@@ -2701,11 +2706,11 @@ if nextKey or list and list[commandAt] then
                     isReleased = isReleased2
                     break
                   end
-                  if not F[61](key, F[31], permitId) then -- onAllLimits, Concurrency.find
+                  if not F[62](key, F[32], permitId) then -- onAllLimits, Concurrency.find
                     isReleased = false
                     break
                   end
-                  isReleased = F[61](F[2](position), F[32], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
+                  isReleased = F[62](F[2](position), F[33], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
                 until true
                 isDone = isDone or isReleased
               end
@@ -2716,185 +2721,185 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
-          else
-            F[71] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
-              local holdsPermit = {}
-              for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[64](part.position, permitId) -- Permits.extend
-              end
-              local outcome = 0
-              for _2, part in ipairs(parts) do
-                if part.recordPosition then
-                  local found
-                  repeat
-                    local position = part.recordPosition
-                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                    repeat
-                      local value = values[position]
-                      if not value then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      local missingBytes = partsAt + partsBytes - (#value + 1)
-                      if missingBytes % 8 ~= 0 then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      if missingBytes ~= 0 then partsAt = #value + 1 end
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                    until true
-                    if not record or record_status == 'U' then
-                      found = 0
-                      break
-                    end
-                    local parts2, offset = { nil }, record_partsAt
-                    while offset <= #record_value do
-                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                      local answerAt = afterFlags - 8
-                      local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                      parts2[#parts2 + 1], offset = part2, part2.nextAt
-                    end
-                    local hasReserved, isLost = false, false
-                    for index, recorded in ipairs(parts2) do
-                      if recorded.flags % 2 >= 1 then
-                        hasReserved = true
-                        local part2
-                        repeat
-                          local keyName = recorded.keyName
-                          local likely = parts[index]
-                          if likely and KEYS[likely.position] == keyName then
-                            part2 = likely
-                            break
-                          end
-                          parts.byKeyName = parts.byKeyName or F[69](parts) -- indexByKeyName
-                          part2 = parts.byKeyName[keyName]
-                        until true
-                        if part2 and record_status == 'A' then
-                          do
-                            local position2 = part2.position
-                            local periodStart
-                            repeat
-                              if not (recorded.flags % 16 >= 8) then
-                                periodStart = nil
-                                break
-                              end
-                              local position3 = part2.position
-                              local key = changed[position3] or F[3](position3, false) -- readKey
-                              changed[position3] = key
-                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                                periodStart = nil
-                                break
-                              end
-                              local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
-                              do
-                                local addedUnits = -recorded.cost
-                                local ledger = key.ledger or F[16](key) -- Ledger.open
-                                local entries, isHeld
-                                repeat
-                                  local entries2 = ledger.entries
-                                  local ownEnd = record_ends + -record_ends % record_ttlUs
-                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                  for offset2 = 1, #entries2, 40 do
-                                    local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                    local isHold = name == '        '
-                                    if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                      ownUnits = ownUnits + units
-                                    elseif not isHold or ends > now then
-                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                      otherHolds = otherHolds + (isHold and 1 or 0)
-                                    end
-                                  end
-                                  if ownUnits <= 0 or otherHolds >= 128 then
-                                    entries, isHeld = kept, false
-                                    break
-                                  end
-                                  entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                                until true
-                                ledger.entries = entries
-                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                              end
-                              periodStart = periodStart2
-                            until true
-                            if periodStart then
-                              local hold_ends = now + record_ttlUs
-                              do
-                                local key = changed[position2] or F[3](position2, false) -- readKey
-                                changed[position2] = key
-                                local addedUnits = recorded.cost
-                                local ledger = key.ledger or F[16](key) -- Ledger.open
-                                local entries, isHeld
-                                repeat
-                                  local entries2 = ledger.entries
-                                  local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                  for offset2 = 1, #entries2, 40 do
-                                    local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                    local isHold = name == '        '
-                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                      ownUnits = ownUnits + units
-                                    elseif not isHold or ends > now then
-                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                      otherHolds = otherHolds + (isHold and 1 or 0)
-                                    end
-                                  end
-                                  if ownUnits <= 0 or otherHolds >= 128 then
-                                    entries, isHeld = kept, false
-                                    break
-                                  end
-                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                                until true
-                                ledger.entries = entries
-                                if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                              end
-                            end
-                            if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
-                          end
-                          isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
-                        end
-                      end
-                    end
-                    if not hasReserved then
-                      found = 0
-                      break
-                    elseif record_status == 'S' then
-                      found = 2
-                      break
-                    end
-                    F[68](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
-                    found = isLost and 2 or 1
-                  until true
-                  if outcome == 0 or found == 2 then outcome = found end
-                end
-              end
-              local hasAny, lacksAny = false, false
-              for _2, part in ipairs(parts) do
-                hasAny = hasAny or holdsPermit[part]
-                lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
-              end
-              local holdsAllPermits = hasAny and not lacksAny
-              local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
-              do
-                local item = isDone and 1 or 0
-                length = length + 1
-                items[length] = item
-              end
-              F[20](parts) -- Answers.pushStates
-            end
           end
         elseif n <= 72 then
-          F[72] = function(waiter, index, delay) -- yieldToOlder
+          F[72] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
+            local holdsPermit = {}
+            for _2, part in ipairs(parts) do
+              holdsPermit[part] = F[65](part.position, permitId) -- Permits.extend
+            end
+            local outcome = 0
+            for _2, part in ipairs(parts) do
+              if part.recordPosition then
+                local found
+                repeat
+                  local position = part.recordPosition
+                  local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                  repeat
+                    local value = values[position]
+                    if not value then
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      break
+                    end
+                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      break
+                    end
+                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      break
+                    end
+                    local missingBytes = partsAt + partsBytes - (#value + 1)
+                    if missingBytes % 8 ~= 0 then
+                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      break
+                    end
+                    if missingBytes ~= 0 then partsAt = #value + 1 end
+                    record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                  until true
+                  if not record or record_status == 'U' then
+                    found = 0
+                    break
+                  end
+                  local parts2, offset = { nil }, record_partsAt
+                  while offset <= #record_value do
+                    local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                    local answerAt = afterFlags - 8
+                    local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                    parts2[#parts2 + 1], offset = part2, part2.nextAt
+                  end
+                  local hasReserved, isLost = false, false
+                  for index, recorded in ipairs(parts2) do
+                    if recorded.flags % 2 >= 1 then
+                      hasReserved = true
+                      local part2
+                      repeat
+                        local keyName = recorded.keyName
+                        local likely = parts[index]
+                        if likely and KEYS[likely.position] == keyName then
+                          part2 = likely
+                          break
+                        end
+                        parts.byKeyName = parts.byKeyName or F[70](parts) -- indexByKeyName
+                        part2 = parts.byKeyName[keyName]
+                      until true
+                      if part2 and record_status == 'A' then
+                        do
+                          local position2 = part2.position
+                          local periodStart
+                          repeat
+                            if not (recorded.flags % 16 >= 8) then
+                              periodStart = nil
+                              break
+                            end
+                            local position3 = part2.position
+                            local key = changed[position3] or F[3](position3, false) -- readKey
+                            changed[position3] = key
+                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                              periodStart = nil
+                              break
+                            end
+                            local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
+                            do
+                              local addedUnits = -recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = record_ends + -record_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset2 = 1, #entries2, 40 do
+                                  local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                            end
+                            periodStart = periodStart2
+                          until true
+                          if periodStart then
+                            local hold_ends = now + record_ttlUs
+                            do
+                              local key = changed[position2] or F[3](position2, false) -- readKey
+                              changed[position2] = key
+                              local addedUnits = recorded.cost
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                for offset2 = 1, #entries2, 40 do
+                                  local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld = kept, false
+                                  break
+                                end
+                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                            end
+                          end
+                          if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                        end
+                        isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
+                      end
+                    end
+                  end
+                  if not hasReserved then
+                    found = 0
+                    break
+                  elseif record_status == 'S' then
+                    found = 2
+                    break
+                  end
+                  F[69](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                  found = isLost and 2 or 1
+                until true
+                if outcome == 0 or found == 2 then outcome = found end
+              end
+            end
+            local hasAny, lacksAny = false, false
+            for _2, part in ipairs(parts) do
+              hasAny = hasAny or holdsPermit[part]
+              lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+            end
+            local holdsAllPermits = hasAny and not lacksAny
+            local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
+            do
+              local item = isDone and 1 or 0
+              length = length + 1
+              items[length] = item
+            end
+            F[20](parts) -- Answers.pushStates
+          end
+        else
+          F[73] = function(waiter, index, delay) -- yieldToOlder
             local yieldUs
             repeat
-              local oldest = F[109](waiter.places[index]) -- readOldest
+              local oldest = F[110](waiter.queues[index]) -- readOldest
               if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                 yieldUs = 0
                 break
@@ -2905,37 +2910,37 @@ if nextKey or list and list[commandAt] then
             if yieldUs == 0 then return delay end
             return { waitUs = yieldUs, waits = delay and delay.waits }
           end
-        else
-          F[73] = function(parts, delays) -- longestWait
+        end
+      elseif n <= 75 then
+        if n <= 74 then
+          F[74] = function(parts, delays) -- longestWait
             local longestUs = 0
             for index, part in ipairs(parts) do
               if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
             end
             return longestUs
           end
-        end
-      elseif n <= 75 then
-        if n <= 74 then
-          F[74] = function(parts) -- Answers.pushPeeks
+        else
+          F[75] = function(parts) -- Answers.pushPeeks
             for index = 1, #parts do
               local key = F[21](parts[index].position) -- Keys.forPeek
               F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
             end
           end
-        else
-          F[75] = function(key, heldUnits, choice) -- Answers.pushPrefix
-            local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
-            if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
-              do
-                local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
-                length = length + 1
-                items[length] = item
-              end
+        end
+      elseif n <= 76 then
+        F[76] = function(key, heldUnits, choice) -- Answers.pushPrefix
+          local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
+          if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
+            do
+              local item = string.format('!%.0f %.0f ', blockedUs, heldUnits) .. choice
+              length = length + 1
+              items[length] = item
             end
           end
         end
-      elseif n <= 76 then
-        F[76] = function(status, instant, permit) -- pushRetryStatus
+      else
+        F[77] = function(status, instant, permit) -- pushRetryStatus
           length = length + 1
           items[length] = status
           length = length + 1
@@ -2951,26 +2956,26 @@ if nextKey or list and list[commandAt] then
             items[length] = item
           end
         end
-      else
-        F[77] = function(parts, recordedParts, permitId) -- findRecordedPermit
-          local first, isLost = nil, false
-          for index = 1, math.min(#parts, #recordedParts) do
-            local position = parts[index].position
-            local hadPermit = recordedParts[index].flags % 8 >= 4
-            if hadPermit and byKey[position].hasPermits then
-              local permit = F[63](F[2](position), permitId) -- Permits.find, Keys.forChange
-              first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
-            end
-          end
-          return first, isLost
-        end
       end
     elseif n <= 108 then
       if n <= 92 then
         if n <= 84 then
           if n <= 80 then
             if n <= 78 then
-              F[78] = function(parts, wanted, permitId) -- Answers.repeatRecorded
+              F[78] = function(parts, recordedParts, permitId) -- findRecordedPermit
+                local first, isLost = nil, false
+                for index = 1, math.min(#parts, #recordedParts) do
+                  local position = parts[index].position
+                  local hadPermit = recordedParts[index].flags % 8 >= 4
+                  if hadPermit and byKey[position].hasPermits then
+                    local permit = F[64](F[2](position), permitId) -- Permits.find, Keys.forChange
+                    first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
+                  end
+                end
+                return first, isLost
+              end
+            elseif n <= 79 then
+              F[79] = function(parts, wanted, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
                   local position = wanted.position
@@ -3011,12 +3016,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[77](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[78](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
                 local hasSameLimits = record.hash == wanted.hash
                 if hasSameLimits and not isRevoked then
-                  F[76](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[77](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3026,58 +3031,58 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[76](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[77](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[76](3, record.ends) -- pushRetryStatus
+                    F[77](3, record.ends) -- pushRetryStatus
                   end
-                  if F[66](record) then -- Records.isRefund
+                  if F[67](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[74](parts) -- Answers.pushPeeks
+                    F[75](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
-            elseif n <= 79 then
-              F[79] = function(parts, permitId) -- Answers.repeatHeld
+            else
+              F[80] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[63](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[64](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[76](5, now, first) -- pushRetryStatus
+                F[77](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
-              end
-            else
-              F[80] = function(count) -- isInUse
-                return F[91](count) > now -- Counts.endOf
               end
             end
           elseif n <= 82 then
             if n <= 81 then
-              F[81] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[92](count) > limit.capacity -- Counts.usedOf
+              F[81] = function(count) -- isInUse
+                return F[92](count) > now -- Counts.endOf
               end
             else
-              F[82] = function(counts) -- fullestOf
-                local fullest = counts[1]
-                for index = 2, #counts do
-                  if F[92](counts[index]) > F[92](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
-                end
-                return fullest
+              F[82] = function(count, limit) -- overflows
+                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[93](count) > limit.capacity -- Counts.usedOf
               end
             end
           elseif n <= 83 then
-            F[83] = function(count, limit) -- continueCount
+            F[83] = function(counts) -- fullestOf
+              local fullest = counts[1]
+              for index = 2, #counts do
+                if F[93](counts[index]) > F[93](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+              end
+              return fullest
+            end
+          else
+            F[84] = function(count, limit) -- continueCount
               local oldLimit, oldState = count.limit, count.state
               if oldLimit.rule == limit.rule then
                 return { unpack(oldState) }
               elseif limit.kind == 'calendar-window' then return F[24](limit, oldState) end -- CalendarWindow.move
-              local state = F[58](limit.algorithm.width) -- Numbers.zeros
+              local state = F[59](limit.algorithm.width) -- Numbers.zeros
               if limit.kind == 'bucket' then
                 do
                   local level = ((oldState[1] - now) * oldLimit.units + oldState[2] % oldLimit.units) / oldLimit.periodUs
@@ -3112,17 +3117,8 @@ if nextKey or list and list[commandAt] then
               elseif limit.kind == 'sliding-log' then
                 do
                   local instant, units = oldState[1], oldState[2]
-                  if units > 0 and not (now - instant >= limit.windowUs) then F[39](limit, state, units, instant) end -- addEntry
+                  if units > 0 and not (now - instant >= limit.windowUs) then F[40](limit, state, units, instant) end -- addEntry
                 end
-              end
-              return state
-            end
-          else
-            F[84] = function(limit, merged) -- startCount
-              local state, units = F[58](limit.algorithm.width), F[93](merged) -- Numbers.zeros, Counts.mergedUnits
-              if units > 0 and limit.kind ~= 'concurrency' then
-                limit.algorithm.advance(limit, state)
-                limit.algorithm.take(limit, state, math.min(units, limit.capacity))
               end
               return state
             end
@@ -3130,12 +3126,21 @@ if nextKey or list and list[commandAt] then
         elseif n <= 88 then
           if n <= 86 then
             if n <= 85 then
-              F[85] = function(key, rulesAt) -- ChangedLimits.carryOver
-                local counts, ledgerAt = F[89](key.value, rulesAt, key.name) -- Counts.decode
+              F[85] = function(limit, merged) -- startCount
+                local state, units = F[59](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
+                if units > 0 and limit.kind ~= 'concurrency' then
+                  limit.algorithm.advance(limit, state)
+                  limit.algorithm.take(limit, state, math.min(units, limit.capacity))
+                end
+                return state
+              end
+            else
+              F[86] = function(key, rulesAt) -- ChangedLimits.carryOver
+                local counts, ledgerAt = F[90](key.value, rulesAt, key.name) -- Counts.decode
                 if not counts or #counts == 0 then return nil end
-                F[128](key.policy) -- Rules.nameLimits
-                local kept = F[136](counts, key.limits) -- SameLimit.keptCounts
-                local oldInactive, merged = F[104](key) -- Metadata.loadInactive
+                F[129](key.policy) -- Rules.nameLimits
+                local kept = F[137](counts, key.limits) -- SameLimit.keptCounts
+                local oldInactive, merged = F[105](key) -- Metadata.loadInactive
                 for _2, count in ipairs(oldInactive) do
                   counts[#counts + 1] = count
                 end
@@ -3151,13 +3156,13 @@ if nextKey or list and list[commandAt] then
                     end
                     local candidates = {}
                     for _2, count2 in ipairs(counts) do
-                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[130](count2.limit, limit) -- SameLimit.hasSameFamily
-                      if isOwn and F[80](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[131](count2.limit, limit) -- SameLimit.hasSameFamily
+                      if isOwn and F[81](count2) then candidates[#candidates + 1] = count2 end -- isInUse
                     end
-                    local fullest, replaces2 = F[82](candidates), {} -- fullestOf
+                    local fullest, replaces2 = F[83](candidates), {} -- fullestOf
                     for _2, count2 in ipairs(candidates) do
                       local isRenamed = count2.limit.id ~= limit.id
-                      local losesUnits = count2 == fullest and F[81](count2, limit) -- overflows
+                      local losesUnits = count2 == fullest and F[82](count2, limit) -- overflows
                       replaces2[count2] = not (isRenamed or losesUnits)
                     end
                     count, replaces = fullest, replaces2
@@ -3175,12 +3180,12 @@ if nextKey or list and list[commandAt] then
                         break
                       end
                       if not source then
-                        F[50](limit.entries) -- Entries.delete
+                        F[51](limit.entries) -- Entries.delete
                       elseif limit.kind == 'sliding-log' then
                         do
                           local name = limit.entries
                           local log = call('LRANGE', source, 0, -1)
-                          F[50](name) -- Entries.delete
+                          F[51](name) -- Entries.delete
                           for first = 1, #log, 1000 do
                             call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
                           end
@@ -3189,7 +3194,7 @@ if nextKey or list and list[commandAt] then
                         do
                           local name = limit.entries
                           local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                          F[50](name) -- Entries.delete
+                          F[51](name) -- Entries.delete
                           for index2 = 1, #membersAndScores, 2 do
                             local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
                             call('ZADD', name, score, member)
@@ -3199,70 +3204,70 @@ if nextKey or list and list[commandAt] then
                       limit.mayLackExpiry = true
                     until true
                   end
-                  states[index] = count and F[83](count, limit) or F[84](limit, merged) -- continueCount, startCount
+                  states[index] = count and F[84](count, limit) or F[85](limit, merged) -- continueCount, startCount
                 end
                 local inactive = {}
                 for _2, count in ipairs(counts) do
-                  if not isReplaced[count] and F[80](count) then inactive[#inactive + 1] = count end -- isInUse
+                  if not isReplaced[count] and F[81](count) then inactive[#inactive + 1] = count end -- isInUse
                 end
                 do
                   local metadata = key.metadata
                   while #inactive > 16 do
                     local nextToMerge = 1
                     for index = 2, #inactive do
-                      if F[95](inactive[index]) < F[95](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                      if F[96](inactive[index]) < F[96](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
                     end
                     local count = table.remove(inactive, nextToMerge)
-                    metadata.merged = F[94](metadata.merged, count) -- mergeCount
+                    metadata.merged = F[95](metadata.merged, count) -- mergeCount
                   end
                   metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
                   for _2, count in ipairs(inactive) do
-                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[91](count)) -- Counts.endOf
+                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[92](count)) -- Counts.endOf
                   end
                 end
                 return states, ledgerAt
               end
-            else
-              F[86] = function(position, cost) -- checkOnce
-                local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
-                local watchedParts = key.policy.hasThresholds and { { position = position } }
-                local levelsBefore = watchedParts and F[99](watchedParts) -- Levels.ofParts
-                local delay = F[5](key, cost) -- KeyState.peek
-                local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-                local heldUnits = not isTaken and key.ledger and F[52](key) or 0 -- Holds.heldUnits
-                F[75](key, heldUnits, '') -- Answers.pushPrefix
-                if isTaken then F[10](key, cost) end -- KeyState.take
-                for index, limit in ipairs(key.limits) do
-                  local state = key.states[index]
-                  local takenBit = isTaken and index == 1 and 1 or 0
-                  do
-                    local item = 2 * (state[1] - now) + takenBit
-                    length = length + 1
-                    items[length] = item
-                  end
-                  if not (limit.partUs == 0) then
-                    for number = 2, #state do
-                      do
-                        local item = state[number]
-                        length = length + 1
-                        items[length] = item
-                      end
+            end
+          elseif n <= 87 then
+            F[87] = function(position, cost) -- checkOnce
+              local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
+              local watchedParts = key.policy.hasThresholds and { { position = position } }
+              local levelsBefore = watchedParts and F[100](watchedParts) -- Levels.ofParts
+              local delay = F[5](key, cost) -- KeyState.peek
+              local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
+              local heldUnits = not isTaken and key.ledger and F[53](key) or 0 -- Holds.heldUnits
+              F[76](key, heldUnits, '') -- Answers.pushPrefix
+              if isTaken then F[10](key, cost) end -- KeyState.take
+              for index, limit in ipairs(key.limits) do
+                local state = key.states[index]
+                local takenBit = isTaken and index == 1 and 1 or 0
+                do
+                  local item = 2 * (state[1] - now) + takenBit
+                  length = length + 1
+                  items[length] = item
+                end
+                if not (limit.partUs == 0) then
+                  for number = 2, #state do
+                    do
+                      local item = state[number]
+                      length = length + 1
+                      items[length] = item
                     end
                   end
                 end
-                if levelsBefore then F[100](levelsBefore, F[99](watchedParts)) end -- Levels.push, Levels.ofParts
               end
+              if levelsBefore then F[101](levelsBefore, F[100](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          elseif n <= 87 then
-            F[87] = function(parts, blockUs) -- blockKey
+          else
+            F[88] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- readKey
               changed[position] = key
               if blockUs then
-                F[106](key, blockUs) -- Metadata.block
+                F[107](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[102](key) -- unshare
+                  local metadata = F[103](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3270,23 +3275,23 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          else
-            F[88] = function(parts) -- peekKeys
-              length = length + 1
-              items[length] = 0
-              F[74](parts) -- Answers.pushPeeks
-            end
           end
         elseif n <= 90 then
           if n <= 89 then
-            F[89] = function(text, offset, keyName) -- Counts.decode
+            F[89] = function(parts) -- peekKeys
+              length = length + 1
+              items[length] = 0
+              F[75](parts) -- Answers.pushPeeks
+            end
+          else
+            F[90] = function(text, offset, keyName) -- Counts.decode
               local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
               if not rules then return nil end
               local counts = {}
               for limitText in string.gmatch(rules, '[^;]+') do
                 local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[126](rule) or F[127](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[124](limit, limitText) end -- setIdentity
+                local limit = F[127](rule) or F[128](rule) -- createKnownLimit, createUnknownLimit
+                if limit then F[125](limit, limitText) end -- setIdentity
                 if not limit or #counts == 64 then return nil end
                 local width = limit.algorithm.width
                 local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
@@ -3297,71 +3302,71 @@ if nextKey or list and list[commandAt] then
               end
               return counts, stateAt
             end
-          else
-            F[90] = function(counts) -- Counts.encode
-              local texts, states = {}, ''
-              for index, count in ipairs(counts) do
-                texts[index] = count.limit.text
-                states = states .. pack(F[57](#count.state), unpack(count.state)) -- Numbers.formatOf
-              end
-              return table.concat(texts, ';') .. '|' .. states
-            end
           end
         elseif n <= 91 then
-          F[91] = function(count) -- Counts.endOf
+          F[91] = function(counts) -- Counts.encode
+            local texts, states = {}, ''
+            for index, count in ipairs(counts) do
+              texts[index] = count.limit.text
+              states = states .. pack(F[58](#count.state), unpack(count.state)) -- Numbers.formatOf
+            end
+            return table.concat(texts, ';') .. '|' .. states
+          end
+        else
+          F[92] = function(count) -- Counts.endOf
             local limit = count.limit
             if not limit.kind then return now end
             return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
-          end
-        else
-          F[92] = function(count) -- Counts.usedOf
-            local limit = count.limit
-            if not limit.kind or limit.kind == 'concurrency' then
-              return 0
-            elseif limit.kind == 'sliding-log' then
-              return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
-            elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
-            local copy = { unpack(count.state) }
-            limit.algorithm.advance(limit, copy)
-            return limit.algorithm.consumed(limit, copy)
           end
         end
       elseif n <= 100 then
         if n <= 96 then
           if n <= 94 then
             if n <= 93 then
-              F[93] = function(merged) -- Counts.mergedUnits
+              F[93] = function(count) -- Counts.usedOf
+                local limit = count.limit
+                if not limit.kind or limit.kind == 'concurrency' then
+                  return 0
+                elseif limit.kind == 'sliding-log' then
+                  return now - count.state[2] >= limit.windowUs and 0 or count.state[1]
+                elseif limit.kind == 'calendar-window' then return (now < count.state[3] and count.state[2] - count.state[5] or 0) + (now < count.state[6] and count.state[5] or 0) end
+                local copy = { unpack(count.state) }
+                limit.algorithm.advance(limit, copy)
+                return limit.algorithm.consumed(limit, copy)
+              end
+            else
+              F[94] = function(merged) -- Counts.mergedUnits
                 if now >= merged.ends then
                   return 0
                 elseif now <= merged.from then return merged.units end
                 return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
               end
-            else
-              F[94] = function(merged, count) -- mergeCount
-                local ends = F[91](count) -- Counts.endOf
-                local from = count.limit.kind == 'bucket' and now or ends
-                return { units = math.max(F[93](merged), F[92](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
-              end
             end
           elseif n <= 95 then
-            F[95] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[91](count) -- Counts.endOf
+            F[95] = function(merged, count) -- mergeCount
+              local ends = F[92](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[94](merged), F[93](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           else
-            F[96] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+            F[96] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[92](count) -- Counts.endOf
+            end
+          end
+        elseif n <= 98 then
+          if n <= 97 then
+            F[97] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
               local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[65](...) } -- Records.fromArguments
+              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[66](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
               end
               return options
             end
-          end
-        elseif n <= 98 then
-          if n <= 97 then
-            F[97] = function(parts, ...) -- Give.run
-              local options = F[96](...) -- readOptions
+          else
+            F[98] = function(parts, ...) -- Give.run
+              local options = F[97](...) -- readOptions
               local record, units = options.record, parts[1].cost
               local isRollback = options.takeRecordPosition ~= false
               if isRollback then
@@ -3392,10 +3397,10 @@ if nextKey or list and list[commandAt] then
                     if missingBytes ~= 0 then partsAt = #value + 1 end
                     record2, record_ends = true, ends
                   until true
-                  if record2 then F[68](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  if record2 then F[69](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
-              if record and F[78](parts, record) then return end -- Answers.repeatRecorded
+              if record and F[79](parts, record) then return end -- Answers.repeatRecorded
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- readKey
               changed[position] = key
@@ -3418,7 +3423,7 @@ if nextKey or list and list[commandAt] then
                       local limit2, state2 = key.limits[index], key.states[index]
                       local refunds = key.ledger.refunds and key.ledger.refunds[index]
                       local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[114](refunds, fullAt) or fullAt -- Refunds.positionOf
+                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
                       local returnsAt
                       repeat
                         if mark and refunds then
@@ -3435,7 +3440,7 @@ if nextKey or list and list[commandAt] then
                       local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
                       if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
                         local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[118](key, '') -- Refunds.decode
+                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
                         do
                           local refunds2 = key.ledger.refunds[index]
                           local position2 = hasMark and mark or newestMark - givenUs
@@ -3511,14 +3516,14 @@ if nextKey or list and list[commandAt] then
                 F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
               end
             end
-          else
-            F[98] = function(key, limit, state) -- levelOf
-              local since = limit.algorithm.hasPeriods and state[1] or 0
-              return math.max(limit.algorithm.consumed(limit, state) - F[52](key, since), 0) -- Holds.heldUnits
-            end
           end
         elseif n <= 99 then
-          F[99] = function(parts) -- Levels.ofParts
+          F[99] = function(key, limit, state) -- levelOf
+            local since = limit.algorithm.hasPeriods and state[1] or 0
+            return math.max(limit.algorithm.consumed(limit, state) - F[53](key, since), 0) -- Holds.heldUnits
+          end
+        else
+          F[100] = function(parts) -- Levels.ofParts
             local levels = nil
             for _2, part in ipairs(parts) do
               if byKey[part.position].hasThresholds then
@@ -3526,46 +3531,46 @@ if nextKey or list and list[commandAt] then
                 F[5](key, 0) -- KeyState.peek
                 levels = levels or {}
                 for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[98](key, limit, key.states[index]) -- levelOf
+                  levels[#levels + 1] = F[99](key, limit, key.states[index]) -- levelOf
                 end
               end
             end
             return levels
           end
-        else
-          F[100] = function(before, after) -- Levels.push
-            length = length + 1
-            items[length] = '!'
-            for _2, level in ipairs(before) do
-              length = length + 1
-              items[length] = level
-            end
-            for _2, level in ipairs(after) do
-              length = length + 1
-              items[length] = level
-            end
-          end
         end
       elseif n <= 104 then
         if n <= 102 then
           if n <= 101 then
-            F[101] = function(choice) -- Metadata.forChoice
-              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+            F[101] = function(before, after) -- Levels.push
+              length = length + 1
+              items[length] = '!'
+              for _2, level in ipairs(before) do
+                length = length + 1
+                items[length] = level
+              end
+              for _2, level in ipairs(after) do
+                length = length + 1
+                items[length] = level
+              end
             end
           else
-            F[102] = function(key) -- unshare
-              if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
-              return key.metadata
+            F[102] = function(choice) -- Metadata.forChoice
+              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
             end
           end
         elseif n <= 103 then
-          F[103] = function(key) -- readBlockAndInactive
+          F[103] = function(key) -- unshare
+            if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
+            return key.metadata
+          end
+        else
+          F[104] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[102](key) -- unshare
+            local metadata = F[103](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -3573,22 +3578,22 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        else
-          F[104] = function(key) -- Metadata.loadInactive
-            local metadata = F[102](key) -- unshare
+        end
+      elseif n <= 106 then
+        if n <= 105 then
+          F[105] = function(key) -- Metadata.loadInactive
+            local metadata = F[103](key) -- unshare
             if not metadata.inactive then
               local text = metadata.inactiveText
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[89](text, 25, key.name) or {} -- Counts.decode
+              metadata.inactive = F[90](text, 25, key.name) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
-        end
-      elseif n <= 106 then
-        if n <= 105 then
-          F[105] = function(key) -- Metadata.encodeHeader
+        else
+          F[106] = function(key) -- Metadata.encodeHeader
             local metadata, policy = key.metadata, key.policy
             local header = policy.header
             if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
@@ -3601,66 +3606,68 @@ if nextKey or list and list[commandAt] then
                 break
               end
               local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[90](metadata.inactive) -- Counts.encode
+              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[91](metadata.inactive) -- Counts.encode
             until true
             local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
             return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
           end
-        else
-          F[106] = function(key, blockUs) -- Metadata.block
-            local metadata = F[102](key) -- unshare
-            if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
-          end
         end
       elseif n <= 107 then
-        F[107] = function(key) -- Metadata.storeChoice
+        F[107] = function(key, blockUs) -- Metadata.block
+          local metadata = F[103](key) -- unshare
+          if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+        end
+      else
+        F[108] = function(key) -- Metadata.storeChoice
           if key.metadata.isShared then
             key.metadata = key.policy.metadata
           else
             key.metadata.choice = key.policy.choice
           end
         end
-      else
-        F[108] = function(items2) -- OldestWaiters.decodeWaiter
-          local limiterId, waitedUs, headStartUs = unpack(items2, 1, 3)
-          local places = {}
-          for index = 4, #items2, 2 do
-            places[#places + 1] = { position = items2[index], keepUs = items2[index + 1] }
-          end
-          return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
-        end
       end
-    elseif n <= 123 then
-      if n <= 115 then
-        if n <= 111 then
-          if n <= 109 then
-            F[109] = function(place) -- readOldest
-              local value = place.position and values[place.position]
-              if not value or #value < 24 then return nil end
-              local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
-              local isCurrent = ends > now and ends <= now + 10000000 + 250000
-              if not isCurrent then return nil end
-              return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+    elseif n <= 124 then
+      if n <= 116 then
+        if n <= 112 then
+          if n <= 110 then
+            if n <= 109 then
+              F[109] = function(fields) -- OldestWaiters.decodeWaiter
+                local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
+                local queues = {}
+                for index = 4, #fields, 2 do
+                  queues[#queues + 1] = { entryPosition = fields[index], keepUs = fields[index + 1] }
+                end
+                return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
+              end
+            else
+              F[110] = function(queue) -- readOldest
+                local value = queue.entryPosition and values[queue.entryPosition]
+                if not value or #value < 24 then return nil end
+                local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+                local isCurrent = ends > now and ends <= now + 10000000 + 250000
+                if not isCurrent then return nil end
+                return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
+              end
             end
-          elseif n <= 110 then
-            F[110] = function(waiter, partIndex) -- OldestWaiters.isBehind
-              local oldest = F[109](waiter.places[partIndex]) -- readOldest
+          elseif n <= 111 then
+            F[111] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+              local oldest = F[110](waiter.queues[keyIndex]) -- readOldest
               return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
             end
           else
-            F[111] = function(oldLimit, mark, limit) -- carryMark
-              if not F[131](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+            F[112] = function(oldLimit, mark, limit) -- carryMark
+              if not F[132](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
               local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
               return hasMoved and -mark or mark
             end
           end
-        elseif n <= 113 then
-          if n <= 112 then
-            F[112] = function(passed) -- createRefunds
+        elseif n <= 114 then
+          if n <= 113 then
+            F[113] = function(passed) -- createRefunds
               return { passed = passed, positions = {}, sizes = {} }
             end
           else
-            F[113] = function(refunds) -- totalOf
+            F[114] = function(refunds) -- totalOf
               local total = refunds.passed
               for index = 1, #refunds.sizes do
                 total = total + refunds.sizes[index]
@@ -3668,33 +3675,33 @@ if nextKey or list and list[commandAt] then
               return total
             end
           end
-        elseif n <= 114 then
-          F[114] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[113](refunds) -- totalOf
+        elseif n <= 115 then
+          F[115] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[114](refunds) -- totalOf
           end
         else
-          F[115] = function(refunds, fullAt) -- Refunds.markTaken
-            local position = F[114](refunds, fullAt) -- Refunds.positionOf
+          F[116] = function(refunds, fullAt) -- Refunds.markTaken
+            local position = F[115](refunds, fullAt) -- Refunds.positionOf
             local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[113](refunds), {}, {} end -- totalOf
+            if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[114](refunds), {}, {} end -- totalOf
             return position
           end
         end
-      elseif n <= 119 then
-        if n <= 117 then
-          if n <= 116 then
-            F[116] = function(policy) -- rulesIdOf
+      elseif n <= 120 then
+        if n <= 118 then
+          if n <= 117 then
+            F[117] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
           else
-            F[117] = function(numbers) -- splitByLimit
+            F[118] = function(numbers) -- splitByLimit
               local byLimit, at = {}, 1
               while true do
                 local passed, count = numbers[at], numbers[at + 1]
                 if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
                 at = at + 2
-                local refunds = F[112](passed) -- createRefunds
+                local refunds = F[113](passed) -- createRefunds
                 for index = 1, count do
                   refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                   at = at + 2
@@ -3703,38 +3710,38 @@ if nextKey or list and list[commandAt] then
               end
             end
           end
-        elseif n <= 118 then
-          F[118] = function(key, text) -- Refunds.decode
+        elseif n <= 119 then
+          F[119] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[117](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[116](key.policy) then return stored end -- rulesIdOf
+            local stored = F[118](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[117](key.policy) then return stored end -- rulesIdOf
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[113](refunds)) -- totalOf
+              largest = math.max(largest, F[114](refunds)) -- totalOf
             end
             local byLimit = {}
             for index = 1, #key.limits do
-              byLimit[index] = F[112](largest) -- createRefunds
+              byLimit[index] = F[113](largest) -- createRefunds
             end
             return byLimit
           end
         else
-          F[119] = function(byLimit, policy) -- Refunds.encode
+          F[120] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
               local numbers = { refunds.passed, #refunds.positions }
               for index, position in ipairs(refunds.positions) do
                 numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
               end
-              text = text .. pack(F[57](#numbers), unpack(numbers)) -- Numbers.formatOf
+              text = text .. pack(F[58](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
             end
-            return hasAny and F[116](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[117](policy) .. text or '' -- rulesIdOf
           end
         end
-      elseif n <= 121 then
-        if n <= 120 then
-          F[120] = function(limit, state, clearsPrevious) -- clearLimit
+      elseif n <= 122 then
+        if n <= 121 then
+          F[121] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
               if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
               if now < state[3] then state[2] = state[5] end
@@ -3747,15 +3754,15 @@ if nextKey or list and list[commandAt] then
             return nil
           end
         else
-          F[121] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+          F[122] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
             if onlyLimit then
               do
                 local position = parts[1].position
                 local key = changed[position] or F[3](position, false) -- readKey
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
-                F[120](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-                if limit.entries then F[50](limit.entries) end -- Entries.delete
+                F[121](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+                if limit.entries then F[51](limit.entries) end -- Entries.delete
               end
             else
               do
@@ -3772,10 +3779,10 @@ if nextKey or list and list[commandAt] then
                 key2.ledger = ledger
                 if not clearsPrevious then
                   do
-                    local inactive = F[104](key2) -- Metadata.loadInactive
-                    local oldInactive = F[104](key) -- Metadata.loadInactive
+                    local inactive = F[105](key2) -- Metadata.loadInactive
+                    local oldInactive = F[105](key) -- Metadata.loadInactive
                     for _2, count in ipairs(oldInactive) do
-                      local totalUntil = count.limit.keepsPrevious and F[120](count.limit, count.state) -- clearLimit
+                      local totalUntil = count.limit.keepsPrevious and F[121](count.limit, count.state) -- clearLimit
                       if totalUntil then
                         inactive[#inactive + 1] = count
                         key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
@@ -3783,7 +3790,7 @@ if nextKey or list and list[commandAt] then
                     end
                     local hasTotal = #inactive > 0
                     for index, limit in ipairs(key.limits) do
-                      local totalUntil = F[120](limit, key.states[index]) -- clearLimit
+                      local totalUntil = F[121](limit, key.states[index]) -- clearLimit
                       hasTotal = hasTotal or totalUntil ~= nil
                     end
                     if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
@@ -3797,8 +3804,8 @@ if nextKey or list and list[commandAt] then
             F[20](parts) -- Answers.pushStates
           end
         end
-      elseif n <= 122 then
-        F[122] = function(durationUs) -- formatDuration
+      elseif n <= 123 then
+        F[123] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3807,28 +3814,28 @@ if nextKey or list and list[commandAt] then
           return nil
         end
       else
-        F[123] = function(limit) -- impliedId
+        F[124] = function(limit) -- impliedId
           if limit.kind == 'calendar-window' then
             return F[23](limit.rule) -- CalendarWindow.impliedId
           elseif limit.kind == 'bucket' then
             return '/1s'
           elseif limit.kind == 'concurrency' then return '/concurrency' end
-          return '/' .. (limit.windowUs and F[122](limit.windowUs) or limit.rule) -- formatDuration
+          return '/' .. (limit.windowUs and F[123](limit.windowUs) or limit.rule) -- formatDuration
         end
       end
-    elseif n <= 131 then
-      if n <= 127 then
-        if n <= 125 then
-          if n <= 124 then
-            F[124] = function(limit, text) -- setIdentity
+    elseif n <= 132 then
+      if n <= 128 then
+        if n <= 126 then
+          if n <= 125 then
+            F[125] = function(limit, text) -- setIdentity
               limit.text = text
               limit.needsSameId = string.sub(text, 1, 1) == '~'
               limit.countId = limit.needsSameId and string.sub(text, 2) or text
               limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[123](limit) -- impliedId
+              limit.id = string.match(limit.countId, '^(.*)=') or F[124](limit) -- impliedId
             end
           else
-            F[125] = function(rule, pattern) -- numbersIn
+            F[126] = function(rule, pattern) -- numbersIn
               local numbers = { string.match(rule, pattern) }
               for index = 1, #numbers do
                 numbers[index] = tonumber(numbers[index])
@@ -3837,35 +3844,35 @@ if nextKey or list and list[commandAt] then
               return numbers[1] and numbers
             end
           end
-        elseif n <= 126 then
-          F[126] = function(rule) -- createKnownLimit
+        elseif n <= 127 then
+          F[127] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[125]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[126]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
         else
-          F[127] = function(rule) -- createUnknownLimit
+          F[128] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
         end
-      elseif n <= 129 then
-        if n <= 128 then
-          F[128] = function(policy) -- Rules.nameLimits
+      elseif n <= 130 then
+        if n <= 129 then
+          F[129] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[124](limit, nextText()) -- setIdentity
+              F[125](limit, nextText()) -- setIdentity
             end
           end
         else
-          F[129] = function(limit) -- familyOf
+          F[130] = function(limit) -- familyOf
             if limit.kind == 'bucket' then
               return 'bucket'
             elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
@@ -3874,23 +3881,23 @@ if nextKey or list and list[commandAt] then
             return limit.rule
           end
         end
-      elseif n <= 130 then
-        F[130] = function(first, second) -- SameLimit.hasSameFamily
-          return F[129](first) == F[129](second) -- familyOf, familyOf
+      elseif n <= 131 then
+        F[131] = function(first, second) -- SameLimit.hasSameFamily
+          return F[130](first) == F[130](second) -- familyOf, familyOf
         end
       else
-        F[131] = function(first, second) -- SameLimit.hasSamePace
-          return F[130](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+        F[132] = function(first, second) -- SameLimit.hasSamePace
+          return F[131](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
         end
       end
-    elseif n <= 135 then
-      if n <= 133 then
-        if n <= 132 then
-          F[132] = function(limit) -- hasName
+    elseif n <= 136 then
+      if n <= 134 then
+        if n <= 133 then
+          F[133] = function(limit) -- hasName
             return not find(limit.id, '/', 1, true)
           end
         else
-          F[133] = function(oldCounts, limits) -- countUses
+          F[134] = function(oldCounts, limits) -- countUses
             local byId, byUnit = {}, { permits = 0, units = 0 }
             local addUse = function(limit)
               byId[limit.id] = (byId[limit.id] or 0) + 1
@@ -3905,36 +3912,36 @@ if nextKey or list and list[commandAt] then
             return { byId = byId, byUnit = byUnit }
           end
         end
-      elseif n <= 134 then
-        F[134] = function(old, new, uses) -- isSameLimit
+      elseif n <= 135 then
+        F[135] = function(old, new, uses) -- isSameLimit
           if old.id == new.id then return true end
           local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
           if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[132](old) and F[132](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[132](old) or F[132](new)) and F[131](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          if F[133](old) and F[133](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[133](old) or F[133](new)) and F[132](old, new) -- hasName, hasName, SameLimit.hasSamePace
           local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
           return onlyNameDiffers or areAloneInUnit
         end
       else
-        F[135] = function(oldCounts, limit, uses) -- findSameCount
+        F[136] = function(oldCounts, limit, uses) -- findSameCount
           for _2, count in ipairs(oldCounts) do
-            if F[134](count.limit, limit, uses) then return count end -- isSameLimit
+            if F[135](count.limit, limit, uses) then return count end -- isSameLimit
           end
           return nil
         end
       end
-    elseif n <= 137 then
-      if n <= 136 then
-        F[136] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[133](oldCounts, limits) -- countUses
+    elseif n <= 138 then
+      if n <= 137 then
+        F[137] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[134](oldCounts, limits) -- countUses
           for index, limit in ipairs(limits) do
-            local count = F[135](oldCounts, limit, uses) -- findSameCount
-            if count and F[130](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+            local count = F[136](oldCounts, limit, uses) -- findSameCount
+            if count and F[131](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
           end
           return kept
         end
       else
-        F[137] = function(parts) -- TakeOrCharge.run
+        F[138] = function(parts) -- TakeOrCharge.run
           local replyLength = length
           local isAllowed, delays = F[9](parts) -- Take.run
           if not delays then return end
@@ -3945,8 +3952,8 @@ if nextKey or list and list[commandAt] then
                 local position = part.position
                 local key = changed[position] or F[3](position, false) -- readKey
                 changed[position] = key
-                if key.policy.hasCounts then F[107](key) end -- Metadata.storeChoice
-                F[54](key, part.cost) -- KeyState.charge
+                if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
+                F[55](key, part.cost) -- KeyState.charge
               end
             end
           end
@@ -3957,12 +3964,12 @@ if nextKey or list and list[commandAt] then
             length = replyLength
             length = length + 1
             items[length] = 0
-            F[74](parts) -- Answers.pushPeeks
+            F[75](parts) -- Answers.pushPeeks
           end
         end
       end
-    elseif n <= 138 then
-      F[138] = function(key, addition) -- Tallies.add
+    elseif n <= 139 then
+      F[139] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -3980,17 +3987,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[139] = function(parts) -- Usage.run
+      F[140] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[75](key, 0, lastChoice) -- Answers.pushPrefix
+        F[76](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[51](key2) -- Holds.list
+          local holds = F[52](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4035,4 +4042,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script aa2881e973260bcdedda79490fcc3f3be6b95677 and "user_script:12", see line 12.
+-- If an error of Redis names the script 0243575e0168732400154c5afac774cf051cd689 and "user_script:12", see line 12.

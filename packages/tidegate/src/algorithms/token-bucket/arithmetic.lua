@@ -5,8 +5,9 @@
 -- refilled at 10/s. With 30 in use, it is full in 3 s. A cost of 5 makes that 3.5 s. A cost that would make it more
 -- than 10 s is denied.
 --
--- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds and a part,
--- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and `partUs`: at 3/s, in 333,333 and 1/3.
+-- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds and a rest,
+-- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and a rest of `partUs`: at 3/s, in
+-- 333,333 and 1/3. For speed, a time is passed as two values instead of a table.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -17,7 +18,7 @@ local now = Call.now
 
 -- The state has three quantities in two numbers, since each stored number costs memory and time:
 --   FULL_AT   the whole microseconds of the instant at which the bucket is full
---   rest      the part of that instant, from 0 to `units` - 1
+--   rest      the rest of that instant, from 0 to `units` - 1
 --   ceiling   the most units that can be in use, as of the last take: the capacity, or more in debt
 -- At 3/s, a ceiling of 10 and a rest of 2 are stored as 10 * 3 + 2.
 local FULL_AT = 1
@@ -57,20 +58,20 @@ local function isFarBelowCeiling(limit, state, untilFullUs)
   return untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs
 end
 
--- Returns a time in whole microseconds. Its part may be negative, as in the difference of two times.
-local function roundUp(wholeUs, part)
-  return part > 0 and wholeUs + 1 or wholeUs
+-- Returns a time in whole microseconds. Its rest may be negative, as in the difference of two times.
+local function roundUp(wholeUs, rest)
+  return rest > 0 and wholeUs + 1 or wholeUs
 end
 
-local function isLonger(wholeUs, part, otherUs, otherPart)
-  return wholeUs > otherUs or (wholeUs == otherUs and part > otherPart)
+local function isLonger(wholeUs, rest, otherUs, otherRest)
+  return wholeUs > otherUs or (wholeUs == otherUs and rest > otherRest)
 end
 
--- Returns the time in which `count` units return, as whole microseconds and a part.
+-- Returns the time in which `count` units return, as whole microseconds and a rest.
 local function refillTime(limit, count)
-  local parts = count * limit.partUs
-  local part = parts % limit.units
-  return count * limit.wholeUs + (parts - part) / limit.units, part
+  local restSum = count * limit.partUs
+  local rest = restSum % limit.units
+  return count * limit.wholeUs + (restSum - rest) / limit.units, rest
 end
 
 -- Returns the most units in use that a state can hold exactly.
@@ -99,6 +100,7 @@ local function create(capacity, periodUs, units)
   }
 end
 
+-- A rule names the stored format: "tb,<periodUs>,<units>,<capacity>", or "lb,..." for a leaky bucket.
 local function parseRule(rule, numbersIn)
   return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
 end
@@ -112,9 +114,9 @@ local function advance(limit, state)
   end
 
   local ceiling = ceilingOf(limit, state)
-  local maxUs, maxPart = refillTime(limit, ceiling)
-  if isLonger(untilFullUs, restOf(limit, state), maxUs, maxPart) then
-    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, joinCeilingAndRest(limit, ceiling, maxPart)
+  local maxUs, maxRest = refillTime(limit, ceiling)
+  if isLonger(untilFullUs, restOf(limit, state), maxUs, maxRest) then
+    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, joinCeilingAndRest(limit, ceiling, maxRest)
   end
 end
 
@@ -125,13 +127,13 @@ local function wait(limit, state, cost)
     return Numbers.NEVER
   end
 
-  -- A rough test, without the parts, spares most calls the exact one.
+  -- A rough test, without the rests, spares most calls the exact one.
   if untilFullUs < spare * limit.wholeUs or cost == 0 then
     return 0
   end
 
-  local spareUs, sparePart = refillTime(limit, spare)
-  local waitUs = roundUp(untilFullUs - spareUs, restOf(limit, state) - sparePart)
+  local spareUs, spareRest = refillTime(limit, spare)
+  local waitUs = roundUp(untilFullUs - spareUs, restOf(limit, state) - spareRest)
   return waitUs > 0 and waitUs or 0
 end
 
@@ -140,10 +142,10 @@ local function takeFromBucket(limit, state, count)
     state[FULL_AT], state[CEILING_AND_REST] = now, 0
   end
 
-  -- Parts that add up to whole microseconds are carried over.
-  local parts = count * limit.partUs + restOf(limit, state)
-  local rest = parts % limit.units
-  state[FULL_AT] = state[FULL_AT] + count * limit.wholeUs + (parts - rest) / limit.units
+  -- Rests that add up to whole microseconds are carried over.
+  local restSum = count * limit.partUs + restOf(limit, state)
+  local rest = restSum % limit.units
+  state[FULL_AT] = state[FULL_AT] + count * limit.wholeUs + (restSum - rest) / limit.units
   state[CEILING_AND_REST] = joinCeilingAndRest(limit, limit.capacity, rest)
 end
 
@@ -161,8 +163,8 @@ local function consumedOfBucket(limit, state)
   local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
   local used = math.max(estimate - ESTIMATE_MARGIN, 0)
   while true do
-    local usedUs, usedPart = refillTime(limit, used)
-    if not isLonger(untilFullUs, rest, usedUs, usedPart) then
+    local usedUs, usedRest = refillTime(limit, used)
+    if not isLonger(untilFullUs, rest, usedUs, usedRest) then
       return used
     end
     used = used + 1
@@ -181,9 +183,9 @@ local function charge(limit, state, count)
 end
 
 -- Makes a bucket full earlier by a time, but not before now. Returns the microseconds that it has gained, rounded up.
-local function refillBy(limit, state, wholeUs, part)
+local function refillBy(limit, state, givenUs, givenRest)
   local oldFullAt = state[FULL_AT]
-  local fullAt, rest = oldFullAt - wholeUs, restOf(limit, state) - part
+  local fullAt, rest = oldFullAt - givenUs, restOf(limit, state) - givenRest
   if rest < 0 then
     -- Borrow a microsecond: 10 and 1/3, less 2/3, is 9 and 2/3.
     fullAt, rest = fullAt - 1, rest + limit.units
@@ -196,11 +198,11 @@ local function refillBy(limit, state, wholeUs, part)
   end
 
   state[FULL_AT], state[CEILING_AND_REST] = fullAt, joinCeilingAndRest(limit, ceilingOf(limit, state), rest)
-  return roundUp(oldFullAt - fullAt, part)
+  return roundUp(oldFullAt - fullAt, givenRest)
 end
 
--- A leaky bucket is a queue: each request gets a slot, and is delayed until then. Later delays rest on the slots before
--- them. So it takes back only the last slot, and only in a rollback, whose request never ran.
+-- A leaky bucket is a queue: each request gets a slot, and is delayed until then. Later delays depend on the slots
+-- before them. So it takes back only the last slot, and only in a rollback, whose request never ran.
 local function isUnusedLastSlot(limit, state, mark, isRollback)
   return isRollback and mark == state[FULL_AT] and limit.wholeUs > 0
 end
@@ -215,12 +217,15 @@ local function give(limit, state, count, mark, isRollback)
 
   -- maxUnits() is never below the capacity, so most calls can skip it.
   local given = count <= limit.capacity and count or math.min(count, maxUnits(limit))
-  local givenUs, givenPart = refillTime(limit, given)
+  local givenUs, givenRest = refillTime(limit, given)
+
+  -- Some of the units have returned already, so only the time up to their mark is left to give.
   if givenUs >= mark - now then
-    givenUs, givenPart = mark > now and mark - now or 0, 0
+    givenUs, givenRest = mark > now and mark - now or 0, 0
   end
 
-  local gainedUs = refillBy(limit, state, givenUs, givenPart)
+  -- As a statement of its own, this call can be inlined.
+  local gainedUs = refillBy(limit, state, givenUs, givenRest)
   return gainedUs
 end
 

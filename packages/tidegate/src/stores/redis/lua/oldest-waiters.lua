@@ -1,7 +1,8 @@
--- Lets the limiters of several nodes take turns in schedule(). Redis stores the oldest waiter of each key, and younger
--- waiters of other limiters yield to it. Twin of memory/oldest-waiters.ts; see docs/design/waiting.md.
+-- Lets the limiters of several nodes take turns in schedule(). A waiter is a call that retries until its keys have
+-- room. Redis stores the oldest waiter of each key, and younger waiters of other limiters yield to it: they wait even
+-- if there is room. Twin of memory/oldest-waiters.ts; see docs/design/waiting.md.
 --
--- The oldest waiter has a Redis key of its own, with three doubles and a string:
+-- The entry of the oldest waiter is a Redis key of its own, with three doubles and a string:
 --
 --   instant at which it began to wait | its head start | end of this entry | id of its limiter
 --
@@ -23,27 +24,30 @@ local NUMBERS_BYTES = 3 * Numbers.BYTES
 local MAX_KEEP_US = 10000000
 local LATE_US = 250000
 
--- The range of the wait of a request that yields.
+-- The range of the wait of a waiter that yields.
 local MIN_YIELD_US = 5000
 local MAX_YIELD_US = 100000
 
-local FIRST_PLACE = 4
+-- A waiter arrives as a flat list: three fields of its own, and then two for each key that it waits for.
+local WAITER_FIELDS = 3
+local FIELDS_PER_KEY = 2
 
--- Decodes the waiter of a take: [id of its limiter, time waited, head start, position, keepUs, position, keepUs ...].
--- Each part has one such pair: the position in KEYS of its key's oldest waiter, or false if the part takes no turns,
--- and for how long the waiter keeps its place there after a denial. That is 0 without a position.
-function OldestWaiters.decodeWaiter(items)
-  local limiterId, waitedUs, headStartUs = unpack(items, 1, FIRST_PLACE - 1)
-  local places = {}
-  for index = FIRST_PLACE, #items, 2 do
-    places[#places + 1] = { position = items[index], keepUs = items[index + 1] }
+-- Twin of encodeWaiter() in protocol/encode-command.ts. The waiter gets one of its `queues` for each key:
+--   entryPosition   where KEYS has the entry of the oldest waiter; false if waiters take no turns on this key
+--   keepUs          for how long a denied waiter stays the oldest; 0 if it must not become that
+function OldestWaiters.decodeWaiter(fields)
+  local limiterId, waitedUs, headStartUs = unpack(fields, 1, WAITER_FIELDS)
+
+  local queues = {}
+  for index = WAITER_FIELDS + 1, #fields, FIELDS_PER_KEY do
+    queues[#queues + 1] = { entryPosition = fields[index], keepUs = fields[index + 1] }
   end
-  return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, places = places }
+  return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
 end
 
--- Returns the oldest waiter at a place; nil if there is none.
-local function readOldest(place)
-  local value = place.position and values[place.position]
+-- Returns the oldest waiter of a queue; nil if there is none. `values` caches the value of each of the KEYS.
+local function readOldest(queue)
+  local value = queue.entryPosition and values[queue.entryPosition]
   if not value or #value < NUMBERS_BYTES then
     return nil
   end
@@ -57,20 +61,20 @@ local function readOldest(place)
   return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
 end
 
-local function writeOldest(place, waiter)
-  local ttlUs = place.keepUs + LATE_US
+local function writeOldest(queue, waiter)
+  local ttlUs = queue.keepUs + LATE_US
   local value = struct.pack(NUMBERS_FORMAT, waiter.since, waiter.headStartUs, now + ttlUs) .. waiter.limiterId
-  values[place.position] = value
-  redis.call('SET', KEYS[place.position], value, 'PX', string.format('%d', ttlUs / 1000 + Expiry.SLACK_MS))
+  values[queue.entryPosition] = value
+  redis.call('SET', KEYS[queue.entryPosition], value, 'PX', string.format('%d', ttlUs / 1000 + Expiry.SLACK_MS))
 end
 
 local function isRival(oldest, waiter)
   return oldest and oldest.limiterId ~= waiter.limiterId
 end
 
--- Returns for how long a part yields to an older waiter of another limiter; 0 if there is none.
-function OldestWaiters.yieldFor(waiter, partIndex)
-  local oldest = readOldest(waiter.places[partIndex])
+-- Returns for how long a waiter must yield on one of its keys; 0 if no other limiter has a clearly older one there.
+function OldestWaiters.yieldFor(waiter, keyIndex)
+  local oldest = readOldest(waiter.queues[keyIndex])
   if not isRival(oldest, waiter) or oldest.since + oldest.headStartUs >= waiter.since then
     return 0
   end
@@ -79,25 +83,25 @@ function OldestWaiters.yieldFor(waiter, partIndex)
   return math.min(math.max(untilNextTryUs, MIN_YIELD_US), MAX_YIELD_US)
 end
 
--- Whether another limiter has a waiter for a part's key that is at least as old.
-function OldestWaiters.isBehind(waiter, partIndex)
-  local oldest = readOldest(waiter.places[partIndex])
+-- Whether another limiter has a waiter for this key that is at least as old.
+function OldestWaiters.isBehind(waiter, keyIndex)
+  local oldest = readOldest(waiter.queues[keyIndex])
   return isRival(oldest, waiter) and oldest.since <= waiter.since
 end
 
--- Stores a denied waiter at each of its places, unless an older one is there. Removes an allowed one.
+-- After a try: a denied waiter becomes the oldest of each queue that has no older one. An allowed waiter leaves.
 function OldestWaiters.update(waiter, isAllowed)
-  for _, place in ipairs(waiter.places) do
-    local oldest = readOldest(place)
-    local isOwn = oldest and oldest.limiterId == waiter.limiterId
+  for _, queue in ipairs(waiter.queues) do
+    local oldest = readOldest(queue)
+    local isSameLimiter = oldest and oldest.limiterId == waiter.limiterId
 
     if isAllowed then
-      if isOwn then
-        values[place.position] = false
-        redis.call('DEL', KEYS[place.position])
+      if isSameLimiter then
+        values[queue.entryPosition] = false
+        redis.call('DEL', KEYS[queue.entryPosition])
       end
-    elseif place.keepUs > 0 and (not oldest or isOwn or waiter.since < oldest.since) then
-      writeOldest(place, waiter)
+    elseif queue.keepUs > 0 and (not oldest or isSameLimiter or waiter.since < oldest.since) then
+      writeOldest(queue, waiter)
     end
   end
 end
