@@ -57,33 +57,49 @@ export function carryOver(
   const carried = freshState(after, now);
   for (const [index, limit] of after.entries()) {
     const state = stateOfLimit(after, carried, index);
-    const earlier = earlierCounts[index];
+    const start = chooseStart(limit, earlierCounts[index], unexpired, now);
 
-    // The usual case: the numbers need no conversion.
-    if (earlier !== undefined && hasIdAndRuleOf(earlier, limit)) {
-      moveInto(state, isPeek ? withCopiedEntries(earlier) : earlier);
-      inactive.delete(earlier);
-      continue;
-    }
-
-    // Besides the count of its earlier version, the limit may have an inactive one from the last time it applied.
-    const candidates = unexpired
-      .filter((count) => count === earlier || belongsTo(count, limit))
-      .sort((a, b) => usedOf(b, now) - usedOf(a, now));
-    const [fullest] = candidates;
-    if (fullest === undefined) {
+    if (start.kind === "unchanged") {
+      moveInto(state, isPeek ? withCopiedEntries(start.count) : start.count);
+    } else if (start.kind === "converted") {
+      continueCount(start.count, limit, state);
+    } else {
       raise(limit, state, Math.min(mergedUnitsAt(metadata.merged, now), limit.limit));
-      continue;
     }
-
-    continueCount(fullest, limit, state);
-    const covered = overflows(fullest, limit, now) ? candidates.slice(1) : candidates;
-    for (const count of covered) {
-      // A count with another id, as from before the limit got a name, stays in case that id comes back.
-      if (hasSameId(count.limit, limit)) inactive.delete(count);
-    }
+    for (const count of start.replaces) inactive.delete(count);
   }
   return { ...carried, metadata: withInactive(metadata, [...inactive], now) };
+}
+
+/** The count with which a new limit starts, and the counts that the key then no longer needs. */
+type Start = { readonly replaces: readonly LimitCount[] } & (
+  | { readonly kind: "unchanged" | "converted"; readonly count: LimitCount }
+  | { readonly kind: "no count" }
+);
+
+/** @param earlier the count of the limit's earlier version, if it has one. */
+function chooseStart(
+  limit: CompiledLimit,
+  earlier: LimitCount | undefined,
+  unexpired: readonly LimitCount[],
+  now: number,
+): Start {
+  // The usual case: the numbers need no conversion.
+  if (earlier !== undefined && hasIdAndRuleOf(earlier, limit)) {
+    return { kind: "unchanged", count: earlier, replaces: [earlier] };
+  }
+
+  // Besides the count of its earlier version, the limit may have an inactive one from the last time it applied.
+  const candidates = unexpired
+    .filter((count) => count === earlier || belongsTo(count, limit))
+    .sort((a, b) => usedOf(b, now) - usedOf(a, now));
+  const [fullest, ...others] = candidates;
+  if (fullest === undefined) return { kind: "no count", replaces: [] };
+
+  // A count with another id, as from before the limit got a name, stays in case that id comes back.
+  const covered = overflows(fullest, limit, now) ? others : candidates;
+  const replaces = covered.filter((count) => hasSameId(count.limit, limit));
+  return { kind: "converted", count: fullest, replaces };
 }
 
 /** Splits the state of a key into one count for each limit. They have their own numbers, but share the entries. */

@@ -5,11 +5,8 @@
 // hour, and a key uses up the minute from 11:00. When the clock is corrected, that count moves to the minute from
 // 12:00. Otherwise a clock that jumps back and forth would open a new window each time.
 
-import {
-  type CalendarWindowLimit,
-  calendarEndOf,
-  setCalendarWindow,
-} from "./calendar-window/arithmetic.ts";
+import { type CalendarWindowLimit, setCalendarWindow } from "./calendar-window/arithmetic.ts";
+import { calendarEndOf } from "./calendar-window/window-state.ts";
 import { followClockConcurrency } from "./concurrency/arithmetic.ts";
 import { advance, type CompiledLimit, windowStart } from "./dispatch.ts";
 import { startsOnRequest } from "./fixed-window/arithmetic.ts";

@@ -17,13 +17,13 @@
 import {
   advanceCalendarWindow,
   type CalendarWindowLimit,
-  calendarEndOf,
   giveCalendarWindow,
   lastingCalendarWindow,
   resetAfterCalendarWindow,
   waitCalendarWindow,
 } from "./calendar-window/arithmetic.ts";
 import { WINDOW_START } from "./calendar-window/calendar.ts";
+import { calendarEndOf } from "./calendar-window/window-state.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,

@@ -1,7 +1,7 @@
 // The usage of a key, by limit. Its *used* units are spent for good. Its *held* units may still come back: they belong
 // to open reservations, or are the permits of a concurrency limit.
 
-import { previousTotalOf } from "../algorithms/calendar-window/arithmetic.ts";
+import { previousTotalOf } from "../algorithms/calendar-window/window-state.ts";
 import {
   consumed,
   isPermits,

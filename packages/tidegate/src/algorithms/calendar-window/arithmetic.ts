@@ -4,16 +4,8 @@
 // It counts like a fixed window, so a burst on each side of midnight gets twice the limit. If the clock is stepped
 // back, no units become free, and no key is locked out beyond the end of the next window.
 //
-// Unlike a fixed window, it can be moved while a key uses it, as when a customer's billing day changes. The new window
-// applies at once. The units in use become "earlier" units: they still count, but return at the end of their old
-// window. Units taken afterwards are the window's "own". Example, with months that are moved to start on the 20th:
-//
-//   date                      window            own   earlier
-//   10 Jan, before the move   1 Jan to 1 Feb    70    0
-//   10 Jan, after the move    20 Dec to 20 Jan  0     70 until 1 Feb
-//   15 Jan, 5 more are taken  20 Dec to 20 Jan  5     70 until 1 Feb
-//   20 Jan                    20 Jan to 20 Feb  0     70 until 1 Feb
-//   1 Feb                     20 Jan to 20 Feb  0     0
+// The windows can be moved, as when a customer's billing day changes. The units in use then become "earlier" units,
+// which return at the end of their old window; see earlier-units.ts. All others are the window's "own" units.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state/state.ts";
@@ -25,6 +17,31 @@ import {
   WINDOW_END,
   WINDOW_START,
 } from "./calendar.ts";
+import {
+  advanceEarlier,
+  freeEarlierUnits,
+  instantOfMark,
+  isMarkOfEarlier,
+  keepAsEarlier,
+  setEarlierUnits,
+} from "./earlier-units.ts";
+import {
+  COUNT,
+  calendarEndOf,
+  EARLIER,
+  EARLIER_END,
+  END,
+  earlierEndOf,
+  earlierUnitsOf,
+  isWithinOneWindow,
+  maxLengthUs,
+  ownUnitsOf,
+  PREVIOUS,
+  previousTotalOf,
+  read,
+  START,
+  write,
+} from "./window-state.ts";
 
 /** At most `limit` units per `period` of the calendar. */
 export interface CalendarWindowLimit extends LimitBase {
@@ -37,34 +54,6 @@ export interface CalendarWindowLimit extends LimitBase {
   readonly startsAt: string | undefined;
   readonly calendar: Calendar;
 }
-
-// The state of a key, from numbers[at] on. The first two numbers are the counter of window-count.ts, which takes units.
-/** The start of the window. All instants are in microseconds. */
-const START = 0;
-/** All units in use: the own and the earlier ones. */
-const COUNT = 1;
-/** The end of the window. */
-const END = 2;
-/** The total of the window that ended last. It is 0 unless the limit has the option `keepPrevious`. */
-const PREVIOUS = 3;
-/** The earlier units, and the instant at which they return. Usually both are 0. */
-const EARLIER = 4;
-const EARLIER_END = 5;
-export const CALENDAR_WIDTH = 6;
-
-function read({ numbers, at }: State, slot: number): number {
-  return numbers[at + slot]!;
-}
-
-function write({ numbers, at }: State, slot: number, value: number): void {
-  numbers[at + slot] = value;
-}
-
-export const calendarEndOf = (state: State) => read(state, END);
-export const previousTotalOf = (state: State) => read(state, PREVIOUS);
-const earlierUnitsOf = (state: State) => read(state, EARLIER);
-const earlierEndOf = (state: State) => read(state, EARLIER_END);
-const ownUnitsOf = (state: State) => countOf(state) - earlierUnitsOf(state);
 
 /** Brings the state to `now`: opens a new window if the stored one has ended, and drops earlier units at their end. */
 export function advanceCalendarWindow(limit: CalendarWindowLimit, state: State): void {
@@ -156,21 +145,6 @@ export function giveCalendarWindow(
   }
 }
 
-/** Whether one window can last from the instant `from` to `until`. */
-function isWithinOneWindow(state: State, from: number, until: number): boolean {
-  return until - from < maxLengthUs(state);
-}
-
-/**
- * A state has the boundaries of only one window, so the length of its neighbours is estimated. None is a quarter
- * longer: 31 days follow on 28, or 25 hours on 24. But any two windows together are longer than that.
- */
-const MAX_LENGTH_RATIO = 1.25;
-
-function maxLengthUs(state: State): number {
-  return MAX_LENGTH_RATIO * (calendarEndOf(state) - startOfCount(state));
-}
-
 /** Returns the units in use at `now`. The state need not be advanced. */
 export function lastingCalendarWindow(state: State): number {
   const own = state.now < calendarEndOf(state) ? ownUnitsOf(state) : 0;
@@ -219,11 +193,9 @@ export function shiftCalendarWindow(limit: CalendarWindowLimit, state: State, us
   if (earlierUnitsOf(state) > 0) write(state, EARLIER_END, earlierEndOf(state) + us);
 }
 
-// The rest applies only to a key whose windows are moved.
-
 /**
  * Moves a key to the windows of `limit`, which start on another day or at another time. The units in use become earlier
- * units, unless they end with the new window. If there are earlier units already, both groups get the later end.
+ * units, unless they end with the new window.
  */
 export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): void {
   advanceCalendarWindow(limit, state);
@@ -233,51 +205,5 @@ export function moveCalendarWindow(limit: CalendarWindowLimit, state: State): vo
   ];
 
   setCalendarWindow(limit, state, state.now);
-  const earlier = groups.filter(({ units, until }) => units > 0 && until !== calendarEndOf(state));
-  const earlierUnits = earlier.reduce((sum, { units }) => sum + units, 0);
-  write(state, EARLIER, earlierUnits);
-  write(state, EARLIER_END, Math.max(0, ...earlier.map(({ until }) => until)));
-}
-
-function advanceEarlier({ keepsPrevious }: LimitBase, state: State): void {
-  const earlierEnd = earlierEndOf(state);
-  if (earlierEnd <= state.now) {
-    const hasEndedLast = earlierEnd > startOfCount(state);
-    if (keepsPrevious && hasEndedLast) write(state, PREVIOUS, earlierUnitsOf(state));
-    freeEarlierUnits(state, earlierUnitsOf(state));
-  } else if (earlierEnd > calendarEndOf(state) + maxLengthUs(state)) {
-    // So distant an end means that the clock was stepped back. The units stay in the count, as the window's own.
-    setEarlierUnits(state, 0);
-  }
-}
-
-function freeEarlierUnits(state: State, units: number): void {
-  write(state, COUNT, countOf(state) - units);
-  setEarlierUnits(state, earlierUnitsOf(state) - units);
-}
-
-/** Sets how many units of the count are earlier ones. */
-function setEarlierUnits(state: State, units: number): void {
-  write(state, EARLIER, units);
-  if (units === 0) write(state, EARLIER_END, 0);
-}
-
-/**
- * Flags the mark of units that were taken before the windows were moved. A receipt has only one number for each limit,
- * so the flag is its sign.
- */
-export function movedMark(mark: number): number {
-  return -mark;
-}
-
-const isMovedMark = (mark: number) => mark < 0;
-const instantOfMark = (mark: number) => Math.abs(mark);
-
-/** Whether the units of a mark are among the earlier ones. */
-function isMarkOfEarlier(state: State, mark: number): boolean {
-  if (!isMovedMark(mark) || earlierUnitsOf(state) <= 0) return false;
-
-  // If the windows were moved back, the units are the window's own again. If they are very old, they have returned.
-  const takenAt = instantOfMark(mark);
-  return takenAt !== startOfCount(state) && isWithinOneWindow(state, takenAt, earlierEndOf(state));
+  keepAsEarlier(state, groups);
 }

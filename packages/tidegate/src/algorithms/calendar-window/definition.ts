@@ -7,7 +7,7 @@ import { DAY_US } from "../../platform/time-units.ts";
 import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
 import { NAME, NAME_OR_ID, SOFT, type SoftOptions } from "../common-options.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
-import { CALENDAR_WIDTH, type CalendarWindowLimit } from "./arithmetic.ts";
+import type { CalendarWindowLimit } from "./arithmetic.ts";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -17,6 +17,7 @@ import {
   WEEKDAYS,
 } from "./calendar.ts";
 import { isTimeZone } from "./time-zone.ts";
+import { CALENDAR_WIDTH } from "./window-state.ts";
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions<Unit extends string = string> extends SoftOptions<Unit> {

@@ -11,7 +11,7 @@
 //
 // A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
 
-import { movedMark } from "../calendar-window/arithmetic.ts";
+import { movedMark } from "../calendar-window/earlier-units.ts";
 import { hasSamePace, keptCounts } from "../compare-limits.ts";
 import { advance, type CompiledLimit, charge, give, markOf, take } from "../dispatch.ts";
 import { fullAtOf, giveTokenBucket } from "../token-bucket/arithmetic.ts";
