@@ -10,20 +10,13 @@ import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { BoundCheck, type Totals } from "./bound-check.ts";
+import { BoundCheck } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
+import type { Totals } from "./coordination-bounds.ts";
 import { type Crash, checkCounts, hasLastingCounts, watchCrashes } from "./counts-check.ts";
 import { DenialsCheck } from "./denials-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
-
-/** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
-const EVICTION_US = 120_000_000;
-const KEYS_EVICTED_PER_ROUND = 50;
-const SPARE_ROUNDS = 10;
-/** Gossip rounds, summed over all nodes, that are always quick enough to simulate. */
-const AFFORDABLE_ROUNDS = 2_500;
-/** Waiting for the eviction may also take this many times the rounds of the traffic. */
-const AFFORDABLE_FACTOR = 5;
+import { checkMemory, findEvictionWaitUs } from "./memory-check.ts";
 
 export class Checkers {
   readonly #setup: RunSetup;
@@ -32,7 +25,7 @@ export class Checkers {
   readonly #denials: DenialsCheck;
   readonly #fairness: FairnessCheck;
   readonly #convergence: ConvergenceCheck;
-  #crashes: readonly Crash[] = [];
+  readonly #crashes: Crash[] = [];
   #operatedKeys: readonly string[] = [];
   #denialsWithoutWait = 0;
 
@@ -48,7 +41,7 @@ export class Checkers {
   /** Plans the checks of `churn`. Call it after planning the faults, so that each crash is recorded after it. */
   watch(nodes: readonly SimulatedNode[]): void {
     if (!this.#setup.scenario.churnUs) return;
-    this.#crashes = watchCrashes(this.#setup, this.#time, nodes);
+    watchCrashes(this.#setup, this.#time, nodes, (crash) => this.#crashes.push(crash));
     if (hasLastingCounts(this.#setup)) {
       this.#operatedKeys = planOperator(this.#setup, this.#time, nodes);
     }
@@ -66,25 +59,9 @@ export class Checkers {
     this.#denials.lost(request, this.#time.nowUs);
   }
 
-  /**
-   * Time without traffic after which gossip must have dropped all keys: the longest window or refill, and the eviction.
-   * It is 0 without gossip, or if it would take too long to simulate.
-   */
+  /** The time without traffic that the checks need before their verdicts. */
   get idleUs(): number {
-    const { scenario, configuration } = this.#setup;
-    if (configuration.gossip === undefined) return 0;
-
-    const intervalUs = 1_000 * configuration.gossip.intervalMs;
-    const windowUs = Math.max(...configuration.limits.map((limit) => limit.windowUs));
-    const keys = sum(scenario.traffic.map(({ keys, replay }) => (replay ?? keys).names.length));
-    const idleUs =
-      windowUs + EVICTION_US + (SPARE_ROUNDS + keys / KEYS_EVICTED_PER_ROUND) * intervalUs;
-
-    const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
-    // A replay skips most of its duration.
-    const trafficRounds = scenario.isReplay ? 0 : roundsIn(scenario.durationUs);
-    const maxRounds = Math.max(AFFORDABLE_ROUNDS, AFFORDABLE_FACTOR * trafficRounds);
-    return roundsIn(idleUs) > maxRounds ? 0 : idleUs;
+    return findEvictionWaitUs(this.#setup) ?? 0;
   }
 
   /** Call it `idleUs` after the end of the traffic. Checks that do not apply to the run have no verdict. */
@@ -99,25 +76,10 @@ export class Checkers {
         operatedKeys: this.#operatedKeys,
       }),
       this.#fairness.verdict(),
-      this.#checkMemory(up),
+      checkMemory(this.#setup, up),
       this.#checkAnswers(up),
     ];
     return verdicts.filter((verdict) => verdict !== undefined);
-  }
-
-  /** Checks that idle nodes store no keys. */
-  #checkMemory(up: readonly SimulatedNode[]): CheckResult | undefined {
-    if (this.idleUs === 0) return undefined;
-
-    // A store keeps the key of a reservation for its whole ttl.
-    const counted = this.#setup.scenario.backend ? "recentKeys" : "keys";
-    const keys = sum(up.map((node) => node.gossip()?.[counted] ?? 0));
-    const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
-    return {
-      check: "memory",
-      held: keys === 0,
-      detail: `nodes store ${formatCount(keys, "key")}, ${after}`,
-    };
   }
 
   /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */

@@ -1,7 +1,5 @@
 // The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal
-// limiter. The measurement waits for three things: the counts spread to all nodes, the nodes repay the bucket that the
-// other side has spent, and thinning corrects their levels. Thinning is the denial of a share of the requests of a key
-// that is over its limit. The refill that both sides have spent is not repaid.
+// limiter, which is a single one that gets all requests.
 
 import type { Units } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -10,8 +8,8 @@ import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { overLimitUs, roundUs, spreadUs } from "./gossip-spans.ts";
 
-/** Thinning spreads the remaining units over one span, so they fall exponentially: to a twentieth in three spans. */
-const DRAIN_SPANS = 3;
+/** Each period of thinning leaves about a third of the surplus, so a twentieth is left after three. */
+const DRAIN_PERIODS = 3;
 const MEASURED_ROUNDS = 10;
 const MIN_MEASURED_US = 2_000_000;
 /** With less demand than this, relative to the ideal, the limits hardly matter. */
@@ -90,20 +88,29 @@ function findRecoverySpans(setup: RunSetup): RecoverySpan[] {
   });
   if (!isGuaranteed) return [];
 
-  const repaidUs = Math.max(...limits.map(({ windowUs }) => windowUs));
-  // A bucket stays full while its overflow lasts, and thinning hands out one capacity of that in each span.
-  const overflowSpans = spreadUs(setup) / Math.min(...limits.map(({ windowUs }) => windowUs));
-  const correctedUs = (overflowSpans + DRAIN_SPANS) * overLimitUs(setup);
-
   return faults.flatMap((fault): RecoverySpan[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
-    const fromUs = fault.untilUs + spreadUs(setup) + repaidUs + correctedUs;
+    const fromUs = findRecoveryUs(setup, fault.untilUs);
     const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs(setup), MIN_MEASURED_US);
     const isQuiet = faults.every((other) => {
       return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
     });
     return isQuiet && untilUs <= durationUs ? [{ fault, fromUs, untilUs }] : [];
   });
+}
+
+/** Returns when the buckets are back to normal after a partition. That takes 5 s by default, if they fill in 1 s. */
+function findRecoveryUs(setup: RunSetup, healedUs: number): number {
+  const fillTimesUs = setup.configuration.limits.map(({ windowUs }) => windowUs);
+
+  // First the counts reach all nodes. Then the refill repays the bucket that the other side has spent.
+  const repaidUs = healedUs + spreadUs(setup) + Math.max(...fillTimesUs);
+
+  // Last, the nodes use up a surplus: one bucket, and the refill from the time in which the counts spread. They thin
+  // out the key, which means that they deny a fraction of its requests, and so hand out one capacity in each period.
+  const refilledCapacities = spreadUs(setup) / Math.min(...fillTimesUs);
+  const thinningPeriodUs = overLimitUs(setup);
+  return repaidUs + (refilledCapacities + DRAIN_PERIODS) * thinningPeriodUs;
 }
 
 function formatSeconds(us: number): string {

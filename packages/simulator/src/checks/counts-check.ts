@@ -35,12 +35,24 @@ export function checkCounts(
   nodes: readonly SimulatedNode[],
   { crashes, operatedKeys }: ChurnRecord,
 ): CheckResult | undefined {
-  const fail = (detail: string): CheckResult => ({ check: "counts", held: false, detail });
   if (nodes.some(({ longestStopUs }) => longestStopUs > STOP_US)) {
-    return fail("a stop took more than half a second");
+    return { check: "counts", held: false, detail: "a stop took more than half a second" };
   }
   if (!nodes.every(({ clockUs }) => hasLastingCounts(setup, clockUs))) return undefined;
 
+  const problem =
+    findWrongCount(setup, allowed, nodes, crashes) ?? findDisagreement(operatedKeys, nodes);
+  if (problem !== undefined) return { check: "counts", held: false, detail: problem };
+  return { check: "counts", held: true, detail: "all nodes have the exact counts" };
+}
+
+/** Describes the first key whose count differs between nodes, or from the units that were allowed. */
+function findWrongCount(
+  setup: RunSetup,
+  allowed: readonly AllowedPart[],
+  nodes: readonly SimulatedNode[],
+  crashes: readonly Crash[],
+): string | undefined {
   const { limit } = setup.configuration.limits[0]!;
   const leftAfter = (parts: AllowedPart[]) =>
     Math.max(limit - sum(parts.map(({ cost }) => cost)), 0);
@@ -52,19 +64,24 @@ export function checkCounts(
     const max = leftAfter(parts.filter((part) => !mayBeLost(part)));
     const left = nodes.map((node) => node.remaining(key));
     if (new Set(left).size > 1 || left.some((units) => units < min || units > max)) {
-      return fail(`"${key}" has ${left.join(", ")} units left on the nodes, not ${min} to ${max}`);
+      return `"${key}" has ${left.join(", ")} units left on the nodes, not ${min} to ${max}`;
     }
   }
+  return undefined;
+}
 
-  for (const key of operatedKeys) {
+/** Describes the first key whose count differs between nodes. */
+function findDisagreement(
+  keys: readonly string[],
+  nodes: readonly SimulatedNode[],
+): string | undefined {
+  for (const key of keys) {
     const left = nodes.map((node) => node.remaining(key));
     if (new Set(left).size > 1) {
-      return fail(
-        `"${key}" has ${left.join(", ")} units left on the nodes, after resets or new limits`,
-      );
+      return `"${key}" has ${left.join(", ")} units left on the nodes, after resets or new limits`;
     }
   }
-  return { check: "counts", held: true, detail: "all nodes have the exact counts" };
+  return undefined;
 }
 
 /** Whether each key has one counter, to which no unit comes back until a time; by default the end of the traffic. */
@@ -73,40 +90,49 @@ export function hasLastingCounts(
   untilUs = startUs + scenario.durationUs,
 ): boolean {
   const { options, limits, policy } = configuration;
-  if (!scenario.churnUs || scenario.backend) return false;
-  if (policy.takesCredit || options.regions || limits.length > 1) return false;
+  if (!scenario.churnUs) return false;
 
+  // A backend settles requests at another cost, and with credit the nodes need not have equal counts.
+  const countsAllowedUnits = !scenario.backend && !policy.takesCredit;
+  const hasOneCounter = !options.regions && limits.length <= 1;
+  if (!countsAllowedUnits || !hasOneCounter) return false;
+
+  // Units come back with the first refill of a bucket, or when the window of the slowest clock ends.
   const limit = limits[0]!;
   if (limit.algorithm === "token-bucket") return untilUs - startUs < limit.periodUs / limit.units;
   return windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, untilUs);
 }
 
-/** Returns a list that is empty at first, and gets each crash when it happens. */
+/** Calls `onCrash` at each crash of the scenario. */
 export function watchCrashes(
-  { scenario, configuration, startUs }: RunSetup,
+  setup: RunSetup,
   time: VirtualTime,
   nodes: readonly SimulatedNode[],
-): Crash[] {
-  const crashes: Crash[] = [];
-  const roundMs = LONGEST_ROUND * configuration.gossip!.intervalMs;
-
-  // A unit survives if a running peer or a kept file has it. So the freshest of those copies decides.
-  const record = (node: number, { keepsFiles }: CheckedFault) => {
-    const { instance } = nodes[node]!.gossip()!;
-    const lagsMs = nodes
-      .filter(({ state }) => state !== "down")
-      .flatMap((survivor) => survivor.gossip()!.peers)
-      .filter((peer) => peer.instance === instance)
-      .flatMap((peer) => peer.lagMs ?? []);
-    if (keepsFiles) lagsMs.push(SAVE_EVERY_MS);
-
-    const lostMs = Math.min(...lagsMs) + roundMs;
-    crashes.push({ node, keptUs: time.nowUs - 1_000 * lostMs, atUs: time.nowUs });
-  };
-
-  for (const fault of scenario.faults) {
-    if (fault.fault !== "crash") continue;
-    for (const node of fault.nodes) time.at(startUs + fault.atUs, () => record(node, fault));
+  onCrash: (crash: Crash) => void,
+): void {
+  for (const fault of setup.scenario.faults.filter(({ fault }) => fault === "crash")) {
+    for (const node of fault.nodes) {
+      time.at(setup.startUs + fault.atUs, () => {
+        const roundMs = LONGEST_ROUND * setup.configuration.gossip!.intervalMs;
+        const lostMs = ageOfFreshestCopyMs(nodes[node]!, nodes, fault) + roundMs;
+        onCrash({ node, keptUs: time.nowUs - 1_000 * lostMs, atUs: time.nowUs });
+      });
+    }
   }
-  return crashes;
+}
+
+/** The counts of a crashed node survive in its running peers, and in its file if that is kept. */
+function ageOfFreshestCopyMs(
+  crashed: SimulatedNode,
+  nodes: readonly SimulatedNode[],
+  { keepsFiles }: CheckedFault,
+): number {
+  const { instance } = crashed.gossip()!;
+  const agesMs = nodes
+    .filter(({ state }) => state !== "down")
+    .flatMap((survivor) => survivor.gossip()!.peers)
+    .filter((peer) => peer.instance === instance)
+    .flatMap((peer) => peer.lagMs ?? []);
+  if (keepsFiles) agesMs.push(SAVE_EVERY_MS);
+  return Math.min(...agesMs);
 }

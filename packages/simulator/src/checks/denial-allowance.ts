@@ -1,5 +1,6 @@
-// How early each coordination and failure setting may deny a key: "False denials" in docs/measurements/bounds.md.
-// The strictest allowance is that of "central": a denial needs a full limit. The others are derived from it.
+// A node rarely knows the exact count of a key, so it may deny a request that would have fitted. An allowance says how
+// early it may do so. It depends on which count decided the denial: the store's, the node's own, or that of gossip.
+// The rules are those of "False denials" in docs/measurements/bounds.md.
 
 import type { Source } from "tidegate";
 import {
@@ -44,17 +45,27 @@ export interface Attempt {
   readonly skewUs: number | undefined;
 }
 
-/** A denial is justified if the counted requests, its cost and the margin together exceed one of the limits. */
+/** Returns a number of units that may still be free after the cost of a denied request. */
+type Margin = (denial: Attempt, limit: CompiledLimit) => number;
+
+/** A denial is justified if the counted requests, its cost and all margins together exceed one of the limits. */
 export interface DenialAllowance {
   readonly limits: readonly CompiledLimit[];
   /** The allowed requests that count. */
   readonly counted: readonly Attempt[];
   /** The offset of the clock that the limits use. */
   readonly skewUs: number;
-  /** The count may be this old. */
+  /** It is enough that a limit was exceeded this long before the denial. */
   readonly ageUs: number;
-  /** Returns the units that may be left after the denied cost. */
-  margin(denial: Attempt, limit: CompiledLimit): number;
+  readonly margins: readonly Margin[];
+}
+
+/** The input of each rule below. */
+interface DenialContext {
+  readonly setup: RunSetup;
+  readonly denial: Attempt;
+  /** The attempts that share a limit with the denial, in order of time. */
+  readonly attempts: readonly Attempt[];
 }
 
 /**
@@ -67,129 +78,151 @@ export function findAllowance(
   denial: Attempt,
   all: readonly Attempt[],
 ): DenialAllowance | "any" {
+  if (!followsFromCount(denial, all)) return "any";
+
   const { scenario, configuration } = setup;
-  const { policy, source, node, generation, skewUs } = denial;
+  const { coordination, options } = configuration;
+  const { policy, source, node, skewUs } = denial;
+  const isInRegion = (other: Attempt) => scenario.regions[other.node] === scenario.regions[node];
+  const context = { setup, denial, attempts: options.regions ? all.filter(isInRegion) : all };
 
-  // These denials depend on more than the key's own requests under one set of limits.
-  if (all.some((other) => other.policy.identity !== policy.identity)) return "any";
-  if (policy.hasPermits) return "any";
-  if (source === "fail-closed" && policy.onStoreFailure === "deny") return "any";
-
-  const attempts = configuration.options.regions
-    ? all.filter((other) => scenario.regions[other.node] === scenario.regions[node])
-    : all;
-  const exact = createExactAllowance(setup, denial, attempts);
   const isFallback = source === "fallback";
-  if (!isFallback && configuration.coordination === "central") return exact;
-  if (!isFallback && configuration.coordination === "hybrid") {
-    return widenForCredit(exact, maxDebt(setup, policy, node));
-  }
+  if (!isFallback && coordination === "central") return exactAllowance(context);
+  if (!isFallback && coordination === "hybrid") return creditAllowance(context);
 
-  // The remaining cases are decided by the node's own clock.
+  // Without a store, the node's clock decides. Once that was set, the windows and refills are unknown.
   if (skewUs === undefined) return "any";
-  if (configuration.gossip) return widenForGossip(setup, { ...exact, skewUs }, denial, attempts);
-
-  // The node counts alone, so only the settlements of a backend can charge units late.
-  const counted = exact.counted.filter(
-    (other) => other.node === node && other.generation === generation,
-  );
-  const alone = { ...exact, counted, skewUs, margin: scenario.backend ? exact.margin : () => 0 };
-  if (isFallback && policy.onStoreFailure === "share") {
-    return narrowToShare(setup, alone, node, attempts);
-  }
-  return alone;
+  if (configuration.gossip) return gossipAllowance(context, skewUs);
+  if (isFallback && policy.onStoreFailure === "share") return shareAllowance(context, skewUs);
+  return localAllowance(context, skewUs);
 }
 
-function createExactAllowance(
-  setup: RunSetup,
-  { policy, source, node }: Attempt,
-  attempts: readonly Attempt[],
-): DenialAllowance {
+/** Whether a denial depends only on the key's requests under one set of limits. */
+function followsFromCount({ policy, source }: Attempt, attempts: readonly Attempt[]): boolean {
+  const changesLimits = attempts.some((other) => other.policy.identity !== policy.identity);
+  const isForOutage = source === "fail-closed" && policy.onStoreFailure === "deny";
+  return !changesLimits && !isForOutage && !policy.hasPermits;
+}
+
+/** The strictest allowance, that of "central": the limit must be full. The others are variations of it. */
+function exactAllowance({ setup, denial, attempts }: DenialContext): DenialAllowance {
+  const { policy, source, node } = denial;
   const hardLimits = policy.limits.filter(({ soft }) => !soft);
-  const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
   // A fallback counts apart from the store, and "fail-open" counts nowhere.
   const isOnSameCounter = (other: Attempt) =>
     other.source !== "fail-open" && (other.source === "fallback") === (source === "fallback");
+
+  // A call that is recorded as timed out after the denial may have been charged before it.
+  const late = sumUp(attempts, ({ lateUnits }) => lateUnits);
+  const lateCharges: Margin = ({ atUs }) => late.between(0, atUs + 1_000 * policy.timeoutMs);
 
   return {
     limits: hardLimits.map((limit) => limitInRegion(setup, limit, node)),
     counted: attempts.filter((other) => other.allowed && isOnSameCounter(other)),
     skewUs: 0,
     ageUs: source === "cache" ? CACHE_US : 0,
-    // A call may be charged before it times out.
-    margin: ({ atUs }) => late.between(0, atUs + 1_000 * policy.timeoutMs),
+    margins: [lateCharges],
   };
 }
 
-/** A cost above the share must pass if the share is unused. The debt that it leaves may last beyond a window. */
-function narrowToShare(
-  setup: RunSetup,
-  alone: DenialAllowance,
-  node: number,
-  attempts: readonly Attempt[],
-): DenialAllowance {
-  const nodes = countSharing(setup, node).max;
-  const limits = alone.limits.map((limit) => partOfLimit(limit, 1, nodes));
-  const largestCost = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
-  const debtsUs = limits.map((limit) =>
-    isBucket(limit) || limit.limit === 0 || largestCost <= limit.limit
-      ? 0
-      : limit.windowUs * (1 + largestCost / limit.limit),
-  );
-
-  return {
-    ...alone,
-    limits,
-    ageUs: Math.max(...debtsUs),
-    margin: (denial, limit) => alone.margin(denial, limit) - Math.max(denial.cost - limit.limit, 0),
-  };
-}
-
-function widenForCredit(exact: DenialAllowance, debt: number): DenialAllowance {
+/** With credit, nodes pay the store for their requests later. The debt of a key may be missing from its limit. */
+function creditAllowance(context: DenialContext): DenialAllowance {
+  const { setup, denial } = context;
+  const exact = exactAllowance(context);
+  const debt = maxDebt(setup, denial.policy, denial.node);
   if (debt === 0) return exact;
+
+  // If the store denies a payment, the node denies the key until the limit has room. That can take two windows.
+  const ageUs = 2 * Math.max(...exact.limits.map(({ windowUs }) => windowUs));
+  return { ...exact, ageUs, margins: [...exact.margins, () => debt] };
+}
+
+/** The node counts only the requests that it has allowed since its start. */
+function localAllowance(context: DenialContext, skewUs: number): DenialAllowance {
+  const exact = exactAllowance(context);
   return {
     ...exact,
-    // A denied payment holds until the limit is free again, which takes a sliding window two lengths.
-    ageUs: 2 * Math.max(...exact.limits.map(({ windowUs }) => windowUs)),
-    margin: (denial, limit) => exact.margin(denial, limit) + debt,
+    skewUs,
+    counted: exact.counted.filter((other) => isSameProcess(other, context.denial)),
+    // No calls can time out here, so only the settlements of a backend charge units late.
+    margins: context.setup.scenario.backend ? exact.margins : [],
   };
 }
 
-/** A node counts only units that were allowed, so it denies no key within its limit. The exceptions are named below. */
-function widenForGossip(
-  setup: RunSetup,
-  exact: DenialAllowance,
-  { policy, node, generation }: Attempt,
-  attempts: readonly Attempt[],
-): DenialAllowance {
-  const isHere = (other: Attempt) => other.node === node && other.generation === generation;
-  const isShared = !attempts.every(isHere);
-  const overUs = overLimitUs(setup);
-  const denied = sumUp(attempts, (other) => (isHere(other) && !other.allowed ? 1 : 0));
-  const shifted = new Map(
-    exact.limits
-      .filter((limit) => !isBucket(limit))
-      .map((limit) => [limit, sumUpShifted(limit, exact)]),
-  );
+/** Like `localAllowance`, for the node's share of each limit. */
+function shareAllowance(context: DenialContext, skewUs: number): DenialAllowance {
+  const { setup, denial, attempts } = context;
+  const local = localAllowance(context, skewUs);
+  const nodes = countSharing(setup, denial.node).max;
+  const shares = local.limits.map((limit) => partOfLimit(limit, 1, nodes));
+  const largestCost = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
+
+  // An unused share must allow any cost. So a cost counts only up to the share, and this margin is negative.
+  const costAboveShare: Margin = ({ cost }, share) => -Math.max(cost - share.limit, 0);
+  return {
+    ...local,
+    limits: shares,
+    ageUs: Math.max(...shares.map((share) => timeToRepayUs(share, largestCost))),
+    margins: [...local.margins, costAboveShare],
+  };
+}
+
+/** A cost of 30 takes three more windows from a share of 10. A bucket needs no such time: its count has the debt. */
+function timeToRepayUs(share: CompiledLimit, cost: number): number {
+  if (isBucket(share) || share.limit === 0 || cost <= share.limit) return 0;
+  return share.windowUs * (1 + cost / share.limit);
+}
+
+/**
+ * Gossip counts only units that were allowed, so it is nearly exact. The main exception is thinning: if several nodes
+ * get a key that is over its limit, each denies a fraction of its requests for a while.
+ */
+function gossipAllowance(context: DenialContext, skewUs: number): DenialAllowance {
+  const { setup, denial, attempts } = context;
+  const exact = { ...exactAllowance(context), skewUs };
+  const margins = [...exact.margins, partitionMargin, clockSkewMargin(exact)];
+  if (attempts.every((other) => isSameProcess(other, denial))) return { ...exact, margins };
 
   return {
     ...exact,
-    // A node thins out a key that is over its limit: it denies a share of its requests. A peer's debt starts that too.
-    ageUs: isShared && exact.limits.some(isBucket) ? spreadUs(setup) + overUs : 0,
-    margin(denial, limit) {
-      const { atUs, gossip } = denial;
-      // Each denial prolongs the thinning, so only the first of a series is judged.
-      const isThinned = isShared && denied.between(atUs - overUs, atUs - 1) > 0;
-      // In a partition, "share" leaves each side only a share of the limit.
-      const isDivided =
-        policy.partition === "share" && gossip!.peers.some(({ state }) => state === "unreachable");
-      if (isThinned || isDivided) return Number.POSITIVE_INFINITY;
-
-      const late = exact.margin(denial, limit);
-      if (isBucket(limit)) return late + (isShared ? ROUNDED_UNITS : 0);
-      return late + shifted.get(limit)!.between(atUs - SHIFTED_WINDOWS * limit.windowUs, atUs);
-    },
+    // The debt of a peer's bucket starts thinning too, once it has spread to this node.
+    ageUs: exact.limits.some(isBucket) ? spreadUs(setup) + overLimitUs(setup) : 0,
+    margins: [...margins, roundingMargin, thinningMargin(context)],
   };
+}
+
+/** With `partition: "share"`, a node that misses a peer keeps only a share of the limit. That excuses any denial. */
+function partitionMargin({ policy, gossip }: Attempt): number {
+  const isDivided =
+    policy.partition === "share" && gossip!.peers.some(({ state }) => state === "unreachable");
+  return isDivided ? Number.POSITIVE_INFINITY : 0;
+}
+
+function roundingMargin(_denial: Attempt, limit: CompiledLimit): number {
+  return isBucket(limit) ? ROUNDED_UNITS : 0;
+}
+
+/** Each denial prolongs the thinning on its node, so only the first of a series needs another excuse. */
+function thinningMargin({ setup, denial, attempts }: DenialContext): Margin {
+  const denials = sumUp(attempts, (other) =>
+    isSameProcess(other, denial) && !other.allowed ? 1 : 0,
+  );
+  return ({ atUs }) => {
+    const isThinned = denials.between(atUs - overLimitUs(setup), atUs - 1) > 0;
+    return isThinned ? Number.POSITIVE_INFINITY : 0;
+  };
+}
+
+/** A window may also count the recent units that the clock of a peer has put into another window. */
+function clockSkewMargin(exact: DenialAllowance): Margin {
+  const windows: CompiledLimit[] = exact.limits.filter((limit) => !isBucket(limit));
+  const shifted = new Map(windows.map((limit) => [limit, sumUpShifted(limit, exact)]));
+  return ({ atUs }, limit) =>
+    shifted.get(limit)?.between(atUs - SHIFTED_WINDOWS * limit.windowUs, atUs) ?? 0;
+}
+
+function isSameProcess(a: Attempt, b: Attempt): boolean {
+  return a.node === b.node && a.generation === b.generation;
 }
 
 /** Sums the units that the clock of their node puts into another window. */

@@ -7,6 +7,7 @@ import type { RunSetup } from "../measure/run-setup.ts";
 import { formatCount } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
+import { sum } from "../world/sums.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
 import { type Attempt, type DenialAllowance, findAllowance } from "./denial-allowance.ts";
 import { createUsageCounter } from "./usage-counters.ts";
@@ -18,18 +19,18 @@ const ROUNDING = 1e-9;
 const NORMAL_SOURCES: readonly Attempt["source"][] = ["store", "cache", "credit", "local"];
 
 /** The outcome of a whole request. It becomes an attempt for each counter that the request is charged to. */
-type Answer = Omit<Attempt, "policy" | "cost" | "lateUnits">;
+type Outcome = Omit<Attempt, "policy" | "cost" | "lateUnits">;
 
 export class DenialsCheck {
   readonly #setup: RunSetup;
-  readonly #isWithin: (key: string) => boolean;
+  readonly #isNeverDenied: (key: string) => boolean;
   /** By key, for the keys that the ideal has not denied so far. */
-  readonly #answers = new Map<string, Answer[]>();
+  readonly #outcomes = new Map<string, Outcome[]>();
 
-  /** @param isWithin whether the ideal has allowed all requests of a key so far. */
-  constructor(setup: RunSetup, isWithin: (key: string) => boolean) {
+  /** @param isNeverDenied whether the ideal has allowed all requests of a key so far. */
+  constructor(setup: RunSetup, isNeverDenied: (key: string) => boolean) {
     this.#setup = setup;
-    this.#isWithin = isWithin;
+    this.#isNeverDenied = isNeverDenied;
   }
 
   answered(
@@ -43,7 +44,7 @@ export class DenialsCheck {
       source,
       node: node.index,
       generation,
-      gossip: !allowed && this.#isWithin(request.key) ? node.gossip() : undefined,
+      gossip: !allowed && this.#isNeverDenied(request.key) ? node.gossip() : undefined,
       skewUs: node.clockSteps === 0 ? node.clockUs - nowUs : undefined,
       atUs: source === "store" ? decidedUs : nowUs,
     });
@@ -63,11 +64,11 @@ export class DenialsCheck {
   }
 
   verdict(): CheckResult {
-    const histories = [...this.#answers]
-      .filter(([key, answers]) => this.#isWithin(key) && answers.some(isDenial))
-      .map(([, answers]) => answers);
+    const histories = [...this.#outcomes]
+      .filter(([key, outcomes]) => this.#isNeverDenied(key) && outcomes.some(isDenial))
+      .map(([, outcomes]) => outcomes);
     const total = formatCount(histories.flat().filter(isDenial).length, "false denial");
-    const unexcused = histories.flatMap((answers) => this.#findUnexcused(answers)).sort(byTime);
+    const unexcused = histories.flatMap((outcomes) => this.#findUnexcused(outcomes)).sort(byTime);
 
     const [first] = unexcused;
     if (first === undefined) {
@@ -82,25 +83,25 @@ export class DenialsCheck {
     };
   }
 
-  #add(answer: Answer): void {
-    const { key } = answer.request;
-    if (!this.#isWithin(key)) {
-      this.#answers.delete(key);
+  #add(outcome: Outcome): void {
+    const { key } = outcome.request;
+    if (!this.#isNeverDenied(key)) {
+      this.#outcomes.delete(key);
       return;
     }
-    const answers = this.#answers.get(key) ?? [];
-    answers.push(answer);
-    this.#answers.set(key, answers);
+    const outcomes = this.#outcomes.get(key) ?? [];
+    outcomes.push(outcome);
+    this.#outcomes.set(key, outcomes);
   }
 
   /** Returns the denials of one key that none of its counters excuses. */
-  #findUnexcused(answers: readonly Answer[]): Answer[] {
-    const attempts = answers.toSorted(byTime).flatMap((answer) => this.#toAttempts(answer));
+  #findUnexcused(outcomes: readonly Outcome[]): Outcome[] {
+    const attempts = outcomes.toSorted(byTime).flatMap((outcome) => this.#toAttempts(outcome));
     const byCounter = Map.groupBy(attempts, ({ policy }) => policy.name);
     const excused = [...byCounter.values()].flatMap((history) => this.#findExcused(history));
 
     const excusedRequests = new Set(excused.map(({ request }) => request));
-    return answers.filter((answer) => isDenial(answer) && !excusedRequests.has(answer.request));
+    return outcomes.filter((outcome) => isDenial(outcome) && !excusedRequests.has(outcome.request));
   }
 
   /** @param attempts those on one counter, in order of time. */
@@ -113,13 +114,13 @@ export class DenialsCheck {
     return [...byDecider.values()].flatMap((denials) => {
       const allowance = findAllowance(this.#setup, denials[0]!, attempts);
       if (allowance === "any") return denials;
-      return allowance.limits.flatMap((limit) => selectNearLimit(limit, denials, allowance));
+      return allowance.limits.flatMap((limit) => selectExcusedBy(limit, denials, allowance));
     });
   }
 
-  #toAttempts(answer: Answer): Attempt[] {
+  #toAttempts(outcome: Outcome): Attempt[] {
     const { configuration, startUs } = this.#setup;
-    const { request, allowed, source, atUs } = answer;
+    const { request, allowed, source, atUs } = outcome;
     const { key, plan, cost: estimate } = toCheckRequest(request);
 
     // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
@@ -132,12 +133,12 @@ export class DenialsCheck {
       const cost = costOf(policy, estimate);
       const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;
       const settledUnits = allowed ? Math.max(used - cost, 0) : 0;
-      return { ...answer, policy, cost, lateUnits: settledUnits + (mayBeChargedLate ? cost : 0) };
+      return { ...outcome, policy, cost, lateUnits: settledUnits + (mayBeChargedLate ? cost : 0) };
     });
   }
 }
 
-function isDenial({ allowed, source }: Answer): boolean {
+function isDenial({ allowed, source }: Outcome): boolean {
   return !allowed && source !== "lost";
 }
 
@@ -145,33 +146,63 @@ function byTime(a: { readonly atUs: number }, b: { readonly atUs: number }): num
   return a.atUs - b.atUs;
 }
 
-/** Returns the denials for which a limit lacked room for the cost and the margin, at some time in the last `ageUs`. */
-function selectNearLimit(
+/** Returns the denials for which a limit lacked room for the cost and the margins, at some time in the last `ageUs`. */
+function selectExcusedBy(
   limit: CompiledLimit,
   denials: readonly Attempt[],
-  { counted, skewUs, ageUs, margin }: DenialAllowance,
+  allowance: DenialAllowance,
 ): Attempt[] {
-  // A probe without a cost reads the usage at the earliest time that can excuse a denial.
-  const probes = denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, denial }));
-  const events = [...counted, ...probes].sort(byTime);
-  const count = createUsageCounter(limit, events[0]!.atUs + skewUs);
-  const usage: number[] = [];
-  for (const { atUs, cost } of events) {
-    usage.push(count({ atUs: atUs + skewUs, trueUs: atUs, cost }));
-  }
+  const readings = readUsage(limit, denials, allowance);
 
-  const lacksRoomFrom = (start: number, denial: Attempt) => {
-    const room = limit.limit - denial.cost - margin(denial, limit);
-    for (
-      let index = start;
-      index < events.length && events[index]!.atUs <= denial.atUs;
-      index += 1
-    ) {
-      if (usage[index]! > room + ROUNDING) return true;
-    }
-    return false;
-  };
-  return events.flatMap((event, index) =>
-    "denial" in event && lacksRoomFrom(index, event.denial) ? [event.denial] : [],
-  );
+  const excused: Attempt[] = [];
+  for (const [index, { lookBackOf: denial }] of readings.entries()) {
+    if (denial === undefined) continue;
+    const margin = sum(allowance.margins.map((marginOf) => marginOf(denial, limit)));
+    const room = limit.limit - denial.cost - margin;
+    if (exceeds(readings, room + ROUNDING, { fromIndex: index, untilUs: denial.atUs }))
+      excused.push(denial);
+  }
+  return excused;
+}
+
+/** The units of a limit that are in use at one time. */
+interface Reading {
+  readonly atUs: number;
+  readonly used: number;
+  /** The denial for which this is the earliest reading that counts. */
+  readonly lookBackOf: Attempt | undefined;
+}
+
+/** Reads the usage `ageUs` before each denial, and after each allowed request, which is where it peaks. */
+function readUsage(
+  limit: CompiledLimit,
+  denials: readonly Attempt[],
+  { counted, skewUs, ageUs }: DenialAllowance,
+): Reading[] {
+  const events = [
+    ...counted.map(({ atUs, cost }) => ({ atUs, cost, lookBackOf: undefined })),
+    ...denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, lookBackOf: denial })),
+  ].sort(byTime);
+
+  const count = createUsageCounter(limit, events[0]!.atUs + skewUs);
+  const readings: Reading[] = [];
+  for (const { atUs, cost, lookBackOf } of events) {
+    const used = count({ atUs: atUs + skewUs, trueUs: atUs, cost });
+    readings.push({ atUs, used, lookBackOf });
+  }
+  return readings;
+}
+
+/** Whether any reading in a range is above `units`. */
+function exceeds(
+  readings: readonly Reading[],
+  units: number,
+  { fromIndex, untilUs }: { readonly fromIndex: number; readonly untilUs: number },
+): boolean {
+  for (let index = fromIndex; index < readings.length; index += 1) {
+    const { atUs, used } = readings[index]!;
+    if (atUs > untilUs) break;
+    if (used > units) return true;
+  }
+  return false;
 }

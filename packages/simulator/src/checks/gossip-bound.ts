@@ -1,6 +1,9 @@
-// The bound of gossip, as docs/measurements/bounds.md states it. A side is a node with the peers that it reaches. It
-// may exceed a limit by the units that the deciding node cannot have received yet: those within its lag. A bucket may
-// also pay late units from its overflow, the refill that it got while it was full. Units on credit come on top.
+// The bound of gossip, as docs/measurements/bounds.md states it.
+//
+// A node decides before it has the latest counts of its peers. The age of the oldest counts that it has is its lag.
+// So when it allows a request, its side (the node and the peers that it reaches) may exceed the limit by the units that
+// those peers allowed within the lag. With a lag of 200 ms, in which they allowed 7 units, a limit of 100 becomes 107.
+// Units on credit come on top.
 
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -42,6 +45,7 @@ interface TracedRequest extends AllowedRequest {
   readonly origin?: GossipOrigin | undefined;
 }
 
+/** Records what each node knew when it allowed a request, and later judges the requests by that. */
 export class GossipBound {
   readonly #setup: RunSetup;
   /** The latest side of each node. It stays one object until it changes, so that its requests are counted once. */
@@ -94,15 +98,15 @@ export class GossipBound {
     const nodeInRegion = this.#setup.scenario.regions.indexOf(side.region);
     const limit = limitInRegion(this.#setup, wholeLimit, nodeInRegion);
     const counted = requests.filter((request) => isCounted(limit, side, request));
-    const lagging = withLag(limit, side, counted);
+    const tolerated = addTolerances(limit, side, counted);
 
     const credit = maxDebt(this.#setup, policy, nodeInRegion);
     const maxOvershoot = credit > 0 ? policy.maxOvershoot : 0;
     if (limit.algorithm === "token-bucket") {
-      return findCreditExcess(limit, lagging, { maxOvershoot, beyond: credit });
+      return findCreditExcess(limit, tolerated, { maxOvershoot, beyond: credit });
     }
     // Unlike under "hybrid", each window stands alone, because gossip carries no excess into the next one.
-    return findExcess(limit, lagging, Math.ceil(credit + maxOvershoot * limit.limit));
+    return findExcess(limit, tolerated, Math.ceil(credit + maxOvershoot * limit.limit));
   }
 }
 
@@ -115,58 +119,101 @@ function isSameSide(last: Side, { peers, skewUs, steppedUs }: Side): boolean {
   );
 }
 
-/** Whether a side counts an allowed request. For a window, both clocks must put it into the same one. */
+/** Whether the bound of a side includes an allowed request. */
 function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: TracedRequest): boolean {
-  const { isWaiting, side: originSide } = origin!;
-  const { instance } = originSide;
-  const reachedUs =
-    instance === side.instance ? Number.NEGATIVE_INFINITY : side.peers.get(instance);
-  if (isWaiting || trueUs < side.steppedUs || reachedUs === undefined) return false;
+  const { isWaiting, side: sender } = origin!;
+  const isOwn = sender.instance === side.instance;
+  const isOnSide = isOwn || side.peers.has(sender.instance);
+  if (!isOnSide || isWaiting || trueUs < side.steppedUs) return false;
 
-  // A bucket assumes that the refill of a partition has paid for the units of the other side.
-  if (limit.algorithm === "token-bucket") return trueUs > reachedUs + ROUNDING_US;
-
-  const isNear = Math.abs(originSide.skewUs - side.skewUs) < limit.windowUs / 2;
-  return (
-    isNear && windowOf(limit, trueUs + originSide.skewUs) === windowOf(limit, trueUs + side.skewUs)
-  );
+  if (limit.algorithm !== "token-bucket") return isInSameWindow(limit, trueUs, sender, side);
+  // A bucket need not repay what a peer allowed before it became reachable, such as during a partition.
+  return isOwn || trueUs > side.peers.get(sender.instance)! + ROUNDING_US;
 }
 
-/** Grants each request of a side the units that its peers allowed within the lag. Other requests only count. */
-function withLag(
+/** Whether two clocks agree on the window of a moment. From half a window apart, they may match the wrong windows. */
+function isInSameWindow(limit: CompiledLimit, trueUs: number, a: Side, b: Side): boolean {
+  if (Math.abs(a.skewUs - b.skewUs) >= limit.windowUs / 2) return false;
+  return windowOf(limit, trueUs + a.skewUs) === windowOf(limit, trueUs + b.skewUs);
+}
+
+/** Returns the requests by the clock of a side, each with the excess that the lag explains. */
+function addTolerances(
   limit: CompiledLimit,
   side: Side,
   requests: readonly TracedRequest[],
 ): AllowedRequest[] {
-  const refillPerUs = limit.algorithm === "token-bucket" ? limit.limit / limit.windowUs : 0;
-  const remote = new RunningTotal();
-  // The nodes that allowed a request within the lag, with the time of their last one, oldest first.
-  const writers = new Map<string, number>();
-  let longestLagUs = 0;
-  const lagging: AllowedRequest[] = [];
+  const peerUnits = new PeerUnits(limit);
+  const spenders = new RecentSpenders();
+  const tolerated: AllowedRequest[] = [];
 
   for (const { origin, trueUs, cost } of requests) {
-    const { side: originSide, receivedUs } = origin!;
-    if (originSide.instance !== side.instance) remote.add(trueUs, cost);
+    const { side: sender, receivedUs } = origin!;
+    if (sender.instance !== side.instance) peerUnits.add(trueUs, cost);
+    peerUnits.recordLag(trueUs - receivedUs);
+    spenders.add(sender.instance, trueUs);
+    spenders.dropBefore(receivedUs);
 
-    writers.delete(originSide.instance);
-    writers.set(originSide.instance, trueUs);
-    for (const [writer, atUs] of writers) {
-      if (atUs >= receivedUs) break;
-      writers.delete(writer);
-    }
-
-    longestLagUs = Math.max(longestLagUs, trueUs - receivedUs);
-
-    // Each node that spends the key adds a capacity to the largest debt.
-    const max = (1 + writers.size) * limit.limit;
-    // The overflow is the refill of one lag at most, and pays only for units of peers.
-    const granted = Math.min(
-      remote.since(receivedUs) + refillPerUs * longestLagUs,
-      remote.since(Number.NEGATIVE_INFINITY),
-    );
-    const beyond = originSide === side ? granted : Number.POSITIVE_INFINITY;
-    lagging.push({ atUs: trueUs + side.skewUs, trueUs, cost, beyond, max });
+    tolerated.push({
+      atUs: trueUs + side.skewUs,
+      trueUs,
+      cost,
+      // The request of another side adds to the count here, but is judged with its own side.
+      toleratedUnits: sender === side ? peerUnits.maxMissing(receivedUs) : Number.POSITIVE_INFINITY,
+      // A bucket repays a debt of one capacity for each node that allowed the key within the lag.
+      forgivenAbove: (1 + spenders.size) * limit.limit,
+    });
   }
-  return lagging;
+  return tolerated;
+}
+
+/** The units that the peers of a node have allowed. */
+class PeerUnits {
+  readonly #total = new RunningTotal();
+  readonly #refillPerUs: number;
+  #longestLagUs = 0;
+
+  constructor({ algorithm, limit, windowUs }: CompiledLimit) {
+    this.#refillPerUs = algorithm === "token-bucket" ? limit / windowUs : 0;
+  }
+
+  add(atUs: number, units: number): void {
+    this.#total.add(atUs, units);
+  }
+
+  recordLag(lagUs: number): void {
+    this.#longestLagUs = Math.max(this.#longestLagUs, lagUs);
+  }
+
+  /** Returns how many of the units may be missing in the node's count, if it has received those before a time. */
+  maxMissing(receivedUs: number): number {
+    const inFlight = this.#total.since(receivedUs);
+    // A bucket pays for units that arrive late with its overflow: the refill that it lost meanwhile by being full.
+    const overflow = this.#refillPerUs * this.#longestLagUs;
+    const all = this.#total.since(Number.NEGATIVE_INFINITY);
+    return Math.min(inFlight + overflow, all);
+  }
+}
+
+/** The nodes that have allowed a request lately. */
+class RecentSpenders {
+  /** By instance, the time of its last request. The oldest come first, so that dropping them needs no search. */
+  readonly #lastUs = new Map<string, number>();
+
+  get size(): number {
+    return this.#lastUs.size;
+  }
+
+  add(instance: string, atUs: number): void {
+    // Deleting an entry first moves it to the end.
+    this.#lastUs.delete(instance);
+    this.#lastUs.set(instance, atUs);
+  }
+
+  dropBefore(fromUs: number): void {
+    for (const [instance, atUs] of this.#lastUs) {
+      if (atUs >= fromUs) break;
+      this.#lastUs.delete(instance);
+    }
+  }
 }

@@ -61,7 +61,7 @@ export function accountOf({ group, policy, key }: AllowedPart): string {
 function findWorstViolation({ histories, excessOf }: Bound): Violation | undefined {
   const accounts = histories.flatMap((history) => [...Map.groupBy(history, accountOf).values()]);
   // The first request of an account stands for its key and policy.
-  const accountsByCounter = Map.groupBy(
+  const firstsByCounter = Map.groupBy(
     accounts.map(([first]) => first!),
     nameOfPart,
   );
@@ -69,10 +69,9 @@ function findWorstViolation({ histories, excessOf }: Bound): Violation | undefin
   let worst: Violation | undefined;
   for (const requests of accounts) {
     const { key, policy } = requests[0]!;
-    // The buckets of two plans share their level, so a faster one also refills a slower one. That has no bound.
-    const siblings = accountsByCounter.get(nameOfPart({ policy, key })) ?? [];
-    const sharesBucket = siblings.some(
-      (sibling) => sibling.policy.choice !== policy.choice && sibling.policy.limits.some(isBucket),
+    const sharesBucket = hasBucketOfOtherPlan(
+      policy,
+      firstsByCounter.get(nameOfPart({ policy, key })) ?? [],
     );
 
     for (const [index, limit] of policy.limits.entries()) {
@@ -84,4 +83,11 @@ function findWorstViolation({ histories, excessOf }: Bound): Violation | undefin
     }
   }
   return worst;
+}
+
+/** If a key changes its plan, the buckets share their level, so a fast one refills a slow one. That has no bound. */
+function hasBucketOfOtherPlan({ choice }: Policy, requestsOfKey: readonly AllowedPart[]): boolean {
+  return requestsOfKey.some(
+    ({ policy }) => policy.choice !== choice && policy.limits.some(isBucket),
+  );
 }

@@ -12,9 +12,9 @@ export interface AllowedRequest {
   /** The end of its work, in virtual time. Only with a backend. */
   readonly endUs?: number | undefined;
   /** Extra units that are tolerated for this request only. */
-  readonly beyond?: number;
+  readonly toleratedUnits?: number;
   /** For buckets: the cost is forgiven as far as it takes the units in use beyond this number. */
-  readonly max?: number;
+  readonly forgivenAbove?: number;
 }
 
 export interface Excess {
@@ -25,7 +25,7 @@ export interface Excess {
 }
 
 /** Takes the allowed requests of a key in order of time, and returns the units in use after each. */
-type UsageCounter = (request: AllowedRequest) => number;
+export type UsageCounter = (request: AllowedRequest) => number;
 
 /** Buckets use fractions here, and whole numbers in the limiter. A smaller excess is a rounding error. */
 const MIN_EXCESS = 1e-3;
@@ -39,11 +39,20 @@ export function findExcess(
   allowance = 0,
 ): Excess {
   const count = createUsageCounter(limit, requests[0]?.atUs ?? 0);
+  return findExcessOfCounter(count, requests, { capacity: limit.limit, allowance });
+}
+
+/** Like `findExcess`, for units that are counted in another way than by an algorithm. */
+export function findExcessOfCounter(
+  count: UsageCounter,
+  requests: readonly AllowedRequest[],
+  { capacity, allowance }: { readonly capacity: number; readonly allowance: number },
+): Excess {
   let units = 0;
   let trueUs = 0;
 
   for (const request of requests) {
-    const excess = count(request) - limit.limit - allowance - (request.beyond ?? 0);
+    const excess = count(request) - capacity - allowance - (request.toleratedUnits ?? 0);
     if (excess <= MIN_EXCESS || excess <= units) continue;
     if (units === 0) trueUs = request.trueUs;
     units = excess;
@@ -80,13 +89,13 @@ export function windowOf(limit: CompiledLimit, atUs: number): number {
 /** GCRA: the state is the time at which the bucket is full again. */
 function bucketCounter(usPerUnit: number, startUs: number): UsageCounter {
   let fullAtUs = 0;
-  return ({ atUs, cost, max = Number.POSITIVE_INFINITY }) => {
+  return ({ atUs, cost, forgivenAbove = Number.POSITIVE_INFINITY }) => {
     // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
     const nowUs = atUs - startUs;
     fullAtUs = Math.max(fullAtUs, nowUs) + cost * usPerUnit;
     const used = (fullAtUs - nowUs) / usPerUnit;
 
-    const forgiven = Math.min(Math.max(used - max, 0), cost);
+    const forgiven = Math.min(Math.max(used - forgivenAbove, 0), cost);
     fullAtUs -= forgiven * usPerUnit;
     return used;
   };
