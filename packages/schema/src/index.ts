@@ -39,7 +39,6 @@ export {
   wrongPaths,
 } from "./parse.ts";
 export {
-  checkPolicy,
   override,
   overrideEntries,
   policy,
@@ -47,6 +46,7 @@ export {
   policyName,
   policyWith,
 } from "./policies.ts";
+export { checkPolicy } from "./policy-checks.ts";
 export {
   checked,
   checkedText,

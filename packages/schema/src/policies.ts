@@ -1,15 +1,10 @@
-// The schemas of an override and of a policy. The library checks their values. Checks that depend on the coordination
-// or the region are in `checkPolicy`.
+// The schemas of an override and of a policy, with the descriptions from which their documentation is generated.
+// They check the shape, and leave the values to the library: see policy-checks.ts.
 
-import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
+import type { OverrideOptions, PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
-  type CompiledPolicy,
   canonicalKey,
-  compilePolicy,
-  compileWithoutNode,
-  createPolicy,
-  effectText,
   FAILURE_ANSWERS,
   MAX_KEY_LENGTH,
   NAME_PATTERN,
@@ -22,32 +17,11 @@ import {
 } from "tidegate/internal/options";
 import { described, list, named, optional, section } from "./collections.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
-import {
-  attempt,
-  type Path,
-  type ReportProblem,
-  refine,
-  type Schema,
-  type SchemaProblem,
-} from "./parse.ts";
+import { attempt, refine, type Schema, type SchemaProblem } from "./parse.ts";
+import { checkLimitsAndOverrides, checkOption } from "./policy-checks.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
-// The library checks only whole policies. To check one option, it is put into a policy with this name and these limits.
-const PROBE_NAME = "p";
-const PROBE_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
-
-// The library's problems have paths such as ["policies", name, "overrides", index, "key"].
-const POLICY_PATH_LENGTH = 2;
-const OVERRIDE_PATH_LENGTH = 4;
-
 const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
-
-/** Returns the library's check of one option of a policy. */
-function checkOption<Name extends keyof PolicyOptions>(name: Name) {
-  return asWritten<NonNullable<PolicyOptions[Name]>>((_, value) =>
-    createPolicy(PROBE_NAME, { limits: PROBE_LIMITS, [name]: value }),
-  );
-}
 
 /** The library also accepts milliseconds since the epoch. Nobody can read those in a file. */
 function validateUntil(field: string, until: unknown): string {
@@ -208,62 +182,5 @@ export function policyWith(entries: typeof policyEntries): Schema<PolicyOptions>
   return refine(section(entries, `{ limits: [${LIMIT_EXAMPLE}] }`), checkLimitsAndOverrides);
 }
 
-/** The library stops at the first problem. To report all, this compiles the policy with one override at a time. */
-function checkLimitsAndOverrides(
-  { limits, plans = {}, overrides = [] }: PolicyOptions,
-  report: ReportProblem,
-  isWrong: (path: Path) => boolean,
-): void {
-  const compileWith = (chosen: OverrideOptions[]) =>
-    compileWithoutNode(PROBE_NAME, { limits, plans, overrides: chosen });
-
-  const withoutOverrides = attempt(
-    () => compileWith([]),
-    (problem) => report({ ...problem, path: problem.path.slice(POLICY_PATH_LENGTH) }),
-  );
-  if (withoutOverrides === undefined || isWrong(["plans"])) return;
-
-  // Many overrides differ only in their key. One of them is enough to show that their effect is valid.
-  const validEffects = new Set<string>();
-  for (const [index, override] of overrides.entries()) {
-    const effect = effectText(override);
-    if (!effect || validEffects.has(effect)) continue;
-
-    const compiled = attempt(
-      () => compileWith([override]),
-      (problem) =>
-        report({
-          ...problem,
-          path: ["overrides", index, ...problem.path.slice(OVERRIDE_PATH_LENGTH)],
-        }),
-    );
-    if (compiled !== undefined) validEffects.add(effect);
-  }
-}
-
 /** A policy with its overrides. */
 export const policy: Schema<PolicyOptions> = policyWith(policyEntries);
-
-/**
- * Compiles a policy as a limiter on this node does. That stops at the first wrong option, so this tries again without
- * it. The paths of problems start with `["policies", name]`. Returns undefined if there is a problem.
- */
-export function checkPolicy(
-  name: string,
-  options: PolicyOptions,
-  node: Parameters<typeof compilePolicy>[2],
-  report: ReportProblem,
-): CompiledPolicy | undefined {
-  return attempt(
-    () => compilePolicy(name, options, node),
-    (problem) => {
-      report(problem);
-
-      const wrongOption = problem.path[POLICY_PATH_LENGTH] as keyof PolicyOptions;
-      if (wrongOption === "limits" || options[wrongOption] === undefined) return;
-      const others = { ...options };
-      delete others[wrongOption];
-      checkPolicy(name, others, node, report);
-    },
-  );
-}

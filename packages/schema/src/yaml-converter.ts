@@ -17,28 +17,73 @@ export interface ConversionOptions {
   readonly isLenient?: (path: Path) => boolean;
 }
 
-export class YamlConverter {
+export interface Conversion {
+  /** Undefined if the file is too large or too deep. */
+  readonly data: unknown;
   /** The entries of each lenient map, including the inherited ones. */
-  readonly mergedEntries = new Map<NodeId, YamlEntries>();
+  readonly mergedEntries: ReadonlyMap<NodeId, YamlEntries>;
+}
+
+/** Reports problems to the source. */
+export function convertTree(
+  source: YamlSource,
+  tree: YamlTree,
+  options: ConversionOptions,
+): Conversion {
+  return new YamlConverter(source, tree, options).convertRoot();
+}
+
+/** The keys and values that a file may still have. */
+class Budget {
+  #spent = 0;
+  #isExceeded = false;
+  readonly #maxValues: number;
+  readonly #onExceeded: (node: NodeId) => void;
+
+  /** @param onExceeded is called once, with the first node that is too much or too deep. */
+  constructor(maxValues: number, onExceeded: (node: NodeId) => void) {
+    this.#maxValues = maxValues;
+    this.#onExceeded = onExceeded;
+  }
+
+  get spent(): number {
+    return this.#spent;
+  }
+
+  get isExceeded(): boolean {
+    return this.#isExceeded;
+  }
+
+  pay(cost: number, node: NodeId, path: Path): void {
+    if (this.#isExceeded) return;
+    this.#spent += cost;
+    this.#isExceeded = this.#spent > this.#maxValues || path.length > MAX_DEPTH;
+    if (this.#isExceeded) this.#onExceeded(node);
+  }
+}
+
+class YamlConverter {
   readonly #source: YamlSource;
   readonly #tree: YamlTree;
   readonly #options: ConversionOptions;
   /** The data of each anchor and its cost, by the node, its depth and its leniency. */
   readonly #anchored = new Map<string, { readonly data: unknown; readonly cost: number }>();
-  /** Negative once the file has turned out to be too large or too deep. */
-  #budget: number;
+  readonly #mergedEntries = new Map<NodeId, YamlEntries>();
+  readonly #budget: Budget;
 
   constructor(source: YamlSource, tree: YamlTree, options: ConversionOptions) {
     this.#source = source;
     this.#tree = tree;
     this.#options = options;
-    this.#budget = options.maxValues;
+    this.#budget = new Budget(options.maxValues, (node) => {
+      const bounds = `${MAX_DEPTH} levels and ${options.maxValues} keys and values`;
+      this.#report(node, `the file must have at most ${bounds}: check its aliases`);
+    });
   }
 
-  /** Returns the data, or undefined if it is too large. Reports problems to the source. Call it once. */
-  convertRoot(): unknown {
+  convertRoot(): Conversion {
     const data = this.#convert(ROOT, []);
-    return this.#budget < 0 ? undefined : data;
+    return { data: this.#budget.isExceeded ? undefined : data, mergedEntries: this.#mergedEntries };
   }
 
   /** The aliases of an anchor share its data. So they take no time, however much they stand for. */
@@ -48,19 +93,19 @@ export class YamlConverter {
     const id = `${node} ${path.length} ${this.#options.isLenient?.(path)}`;
     const known = this.#anchored.get(id);
     if (known !== undefined) {
-      const isPaid = this.#pay(known.cost, node, path);
-      return isPaid ? known.data : null;
+      this.#budget.pay(known.cost, node, path);
+      return this.#budget.isExceeded ? null : known.data;
     }
 
-    const budgetBefore = this.#budget;
+    const spentBefore = this.#budget.spent;
     const data = this.#build(node, path);
-    this.#anchored.set(id, { data, cost: budgetBefore - this.#budget });
+    this.#anchored.set(id, { data, cost: this.#budget.spent - spentBefore });
     return data;
   }
 
   #build(node: NodeId, path: Path): unknown {
-    const isPaid = this.#pay(1, node, path);
-    if (!isPaid) return null;
+    this.#budget.pay(1, node, path);
+    if (this.#budget.isExceeded) return null;
 
     const scalar = this.#tree.readScalar(node);
     if (scalar !== undefined) return scalar;
@@ -77,8 +122,8 @@ export class YamlConverter {
 
   #collectMapEntries(map: NodeId, path: Path): YamlEntries {
     const written = this.#listWrittenEntries(map, path);
-    const isPaid = this.#pay(written.size, map, path);
-    if (!isPaid) return new Map();
+    this.#budget.pay(written.size, map, path);
+    if (this.#budget.isExceeded) return new Map();
 
     const merge = written.get(MERGE_KEY);
     written.delete(MERGE_KEY);
@@ -97,7 +142,7 @@ export class YamlConverter {
     for (const [name, { value }] of merged) {
       if (this.#tree.readScalar(value) === null) merged.delete(name);
     }
-    this.mergedEntries.set(map, merged);
+    this.#mergedEntries.set(map, merged);
     return merged;
   }
 
@@ -125,23 +170,15 @@ export class YamlConverter {
         this.#report(map, "<< must be followed by a map, or a list of maps");
         continue;
       }
-      // Converting the base pays for it, and resolves its own merge key.
-      this.#convert(map, [...path, MERGE_KEY]);
-      for (const [name, entry] of this.mergedEntries.get(map) ?? []) inherited.set(name, entry);
+      for (const [name, entry] of this.#resolveBase(map, path)) inherited.set(name, entry);
     }
     return inherited;
   }
 
-  /** Returns false if the file is too large or too deep. Only the first such node is reported. */
-  #pay(cost: number, node: NodeId, path: Path): boolean {
-    if (this.#budget < 0) return false;
-
-    this.#budget = path.length > MAX_DEPTH ? -1 : this.#budget - cost;
-    if (this.#budget >= 0) return true;
-
-    const bounds = `${MAX_DEPTH} levels and ${this.#options.maxValues} keys and values`;
-    this.#report(node, `the file must have at most ${bounds}: check its aliases`);
-    return false;
+  /** Returns the entries of a base. It is converted like any map, which pays for it and resolves its own merge key. */
+  #resolveBase(base: NodeId, path: Path): YamlEntries {
+    this.#convert(base, [...path, MERGE_KEY]);
+    return this.#mergedEntries.get(base) ?? new Map();
   }
 
   #report(node: NodeId, message: string): void {

@@ -1,6 +1,10 @@
 // Treats the events of js-yaml's parser as a tree. The events are a flat list: one for each scalar or alias, and for
 // each document, map or list an opening one, then its content, then a POP. The keys and values of a map alternate.
 // Building a tree of objects from them would double the memory for a large file.
+//
+//   text     a: [1]
+//   events   0 DOCUMENT, 1 MAPPING, 2 "a", 3 SEQUENCE, 4 "1", 5 POP, 6 POP, 7 POP
+//   The list is the node 3, and its end is 6.
 
 import { CORE_SCHEMA, EVENT_ID, type Event, getScalarValue, SCALAR_STYLE } from "js-yaml";
 import { redactText } from "tidegate/internal/options";
@@ -21,6 +25,9 @@ export type YamlEntries = Map<string | number, YamlEntry>;
 
 export const DOCUMENT: NodeId = 0;
 export const ROOT: NodeId = 1;
+
+/** js-yaml's offset for something that is not in the text, such as an empty value or a missing tag. */
+const NO_OFFSET = -1;
 
 /** The end of a key: perhaps a closing quote, then a colon and spaces. It is searched in a few characters only. */
 const KEY_END = /^["']?: */;
@@ -75,7 +82,7 @@ export class YamlTree {
     if (event?.type !== EVENT_ID.SCALAR) return undefined;
 
     const text = getScalarValue(this.#source.text, event);
-    const isTaggedAsString = event.tagStart >= 0;
+    const isTaggedAsString = event.tagStart !== NO_OFFSET;
     if (event.style !== SCALAR_STYLE.PLAIN || isTaggedAsString) return text;
 
     const { value } = CORE_SCHEMA.resolveImplicitScalarTag(text);
@@ -96,12 +103,16 @@ export class YamlTree {
 
     let key = node + 1;
     while (key < closingEvent) {
+      // In a map, the value follows the content of its key.
       const value = isMap ? this.#endOf(key) : key;
       const name = isMap ? this.#readKey(key) : entries.size;
-      const earlier = name === undefined ? undefined : entries.get(name);
-      if (name === undefined) onSkipped?.(key);
-      else if (earlier !== undefined) onSkipped?.(key, { name, first: earlier.key });
-      else entries.set(name, { key, value: this.#aliasTargets.get(value) ?? value });
+      if (name === undefined) {
+        onSkipped?.(key);
+      } else if (entries.has(name)) {
+        onSkipped?.(key, { name, first: entries.get(name)!.key });
+      } else {
+        entries.set(name, { key, value: this.#aliasTargets.get(value) ?? value });
+      }
       key = this.#endOf(value);
     }
     return entries;
@@ -113,7 +124,7 @@ export class YamlTree {
     if (event === undefined) return 0;
     if (event.type === EVENT_ID.ALIAS) return event.anchorStart - 1;
     if (event.type !== EVENT_ID.SCALAR) return "start" in event ? event.start : 0;
-    if (event.valueStart < 0) return this.#offsetOfEmptyValue(node);
+    if (event.valueStart === NO_OFFSET) return this.#offsetOfEmptyValue(node);
 
     const isQuoted =
       event.style === SCALAR_STYLE.SINGLE_QUOTED || event.style === SCALAR_STYLE.DOUBLE_QUOTED;
@@ -123,7 +134,7 @@ export class YamlTree {
   /** An empty value has no offset of its own. It stands behind the colon of its key, or else at the node before it. */
   #offsetOfEmptyValue(node: NodeId): number {
     let before = node;
-    while (before > 0 && lastOffsetOf(this.#events[before]!) < 0) before -= 1;
+    while (before > 0 && lastOffsetOf(this.#events[before]!) === NO_OFFSET) before -= 1;
 
     const offset = Math.max(0, lastOffsetOf(this.#events[before]!));
     const keyEnd = KEY_END.exec(this.#source.text.slice(offset, offset + MAX_KEY_END_LENGTH));
@@ -140,7 +151,7 @@ export class YamlTree {
   }
 
   #checkTag(event: Event): void {
-    if (!("tagStart" in event) || event.tagStart < 0) return;
+    if (!("tagStart" in event) || event.tagStart === NO_OFFSET) return;
 
     const tag = this.#source.text.slice(event.tagStart, event.tagEnd);
     if (tag === "!!str") return;
@@ -170,13 +181,13 @@ function findEnds(events: readonly Event[]): Int32Array {
   return ends;
 }
 
-/** Returns the end of a scalar or the start of a map or list; -1 if the event has no place in the text. */
+/** Returns the end of a scalar or the start of a map or list. */
 function lastOffsetOf(event: Event): number {
   if ("valueEnd" in event) return event.valueEnd;
-  return "start" in event ? event.start : -1;
+  return "start" in event ? event.start : NO_OFFSET;
 }
 
 /** True for an anchored node (`&name`), and also for an alias (`*name`). */
 function hasAnchorName(event: Event): event is Extract<Event, { anchorStart: number }> {
-  return "anchorStart" in event && event.anchorStart >= 0;
+  return "anchorStart" in event && event.anchorStart !== NO_OFFSET;
 }

@@ -6,7 +6,7 @@ import { EVENT_ID, type Event, parseEvents, YAMLException } from "js-yaml";
 import { describeProblem, redactText } from "tidegate/internal/options";
 import type { FileProblem, Position } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
-import { type ConversionOptions, YamlConverter } from "./yaml-converter.ts";
+import { type ConversionOptions, convertTree } from "./yaml-converter.ts";
 import { YamlSource } from "./yaml-source.ts";
 import { DOCUMENT, type NodeId, ROOT, type YamlEntries, YamlTree } from "./yaml-tree.ts";
 
@@ -28,8 +28,10 @@ export class YamlFile {
   readonly problems: FileProblem[];
   readonly #source: YamlSource;
   readonly #tree: YamlTree | undefined;
-  /** The entries of lenient maps, and a cache for the maps and lists on the way to a problem. */
-  readonly #entries: Map<NodeId, YamlEntries> = new Map();
+  /** The entries of the maps that may have inherited some by a merge key. */
+  readonly #mergedEntries: ReadonlyMap<NodeId, YamlEntries> = new Map();
+  /** The entries of the maps and lists on the way to earlier problems. */
+  readonly #cachedEntries = new Map<NodeId, YamlEntries>();
 
   /** @param name of the file, for its positions. */
   constructor(name: string, bytes: Uint8Array, options: YamlOptions) {
@@ -38,9 +40,9 @@ export class YamlFile {
     this.#tree = this.problems.length === 0 ? parseTree(this.#source, options) : undefined;
     if (this.#tree === undefined) return;
 
-    const converter = new YamlConverter(this.#source, this.#tree, options);
-    this.data = converter.convertRoot();
-    this.#entries = converter.mergedEntries;
+    const { data, mergedEntries } = convertTree(this.#source, this.#tree, options);
+    this.data = data;
+    this.#mergedEntries = mergedEntries;
   }
 
   /** Returns a problem of `data` with its message, and with the position of `at`. */
@@ -59,8 +61,11 @@ export class YamlFile {
     let parent = ROOT;
     let found = ROOT;
     for (const name of path) {
-      const entries = this.#entries.get(parent) ?? tree.listEntries(parent);
-      this.#entries.set(parent, entries);
+      const entries =
+        this.#mergedEntries.get(parent) ??
+        this.#cachedEntries.get(parent) ??
+        tree.listEntries(parent);
+      this.#cachedEntries.set(parent, entries);
 
       const entry = entries.get(name);
       if (entry === undefined) break;

@@ -1,0 +1,96 @@
+// Lets the library check policies, so that its rules exist only once. It is made for code, so it checks only whole
+// policies and throws at the first problem. The reader of a file wants all problems, each at its line. So these
+// functions give the library one piece at a time, inside an otherwise valid policy.
+
+import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
+import {
+  type CompiledPolicy,
+  compilePolicy,
+  compileWithoutNode,
+  createPolicy,
+  effectText,
+} from "tidegate/internal/options";
+import { asWritten } from "./limits.ts";
+import { attempt, type Path, type ReportProblem } from "./parse.ts";
+
+const STAND_IN_NAME = "p";
+const STAND_IN_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
+
+/** Returns the library's check of one option of a policy. */
+export function checkOption<Name extends keyof PolicyOptions>(name: Name) {
+  return asWritten<NonNullable<PolicyOptions[Name]>>((_, value) =>
+    createPolicy(STAND_IN_NAME, { limits: STAND_IN_LIMITS, [name]: value }),
+  );
+}
+
+/** Checks the limits and plans of a policy, and then each override against them. Paths start inside the policy. */
+export function checkLimitsAndOverrides(
+  { limits, plans = {}, overrides = [] }: PolicyOptions,
+  report: ReportProblem,
+  isWrong: (path: Path) => boolean,
+): void {
+  const isValidWith = (chosen: OverrideOptions[], toPath: (libraryPath: Path) => Path) => {
+    const compiled = attempt(
+      () => compileWithoutNode(STAND_IN_NAME, { limits, plans, overrides: chosen }),
+      (problem) => report({ ...problem, path: toPath(problem.path) }),
+    );
+    return compiled !== undefined;
+  };
+
+  const areLimitsValid = isValidWith([], pathInPolicy);
+  if (!areLimitsValid || isWrong(["plans"])) return;
+
+  // Many overrides differ only in their key. One of them is enough to show that their effect is valid.
+  const validEffects = new Set<string>();
+  for (const [index, override] of overrides.entries()) {
+    const effect = effectText(override);
+    if (!effect || validEffects.has(effect)) continue;
+
+    const isValid = isValidWith([override], (path) => [
+      "overrides",
+      index,
+      ...pathInOverride(path),
+    ]);
+    if (isValid) validEffects.add(effect);
+  }
+}
+
+/**
+ * Compiles a policy as a limiter on this node does, or reports its problems and returns undefined.
+ * Their paths start with `["policies", name]`.
+ */
+export function checkPolicy(
+  name: string,
+  options: PolicyOptions,
+  node: Parameters<typeof compilePolicy>[2],
+  report: ReportProblem,
+): CompiledPolicy | undefined {
+  return attempt(
+    () => compilePolicy(name, options, node),
+    (problem) => {
+      report(problem);
+
+      // The wrong option may hide others, so check the rest without it.
+      const rest = withoutOptionAt(problem.path, options);
+      if (rest !== undefined) checkPolicy(name, rest, node, report);
+    },
+  );
+}
+
+/** Returns undefined if the option cannot be left out, because it is required or already absent. */
+function withoutOptionAt(libraryPath: Path, options: PolicyOptions): PolicyOptions | undefined {
+  const option = pathInPolicy(libraryPath)[0] as keyof PolicyOptions;
+  if (option === "limits" || options[option] === undefined) return undefined;
+
+  const rest = { ...options };
+  delete rest[option];
+  return rest;
+}
+
+function pathInPolicy([_policies, _name, ...path]: Path): Path {
+  return path;
+}
+
+function pathInOverride([_policies, _name, _overrides, _index, ...path]: Path): Path {
+  return path;
+}
