@@ -60,23 +60,9 @@ export class NodeRun {
   }
 
   async run(): Promise<ConfigurationReport> {
-    const { scenario, configuration, startUs } = this.#setup;
-    const endUs = startUs + scenario.durationUs;
-
-    // The report counts only the messages during the traffic.
-    await this.#time.runUntil(startUs);
-    this.#network.resetMessageCounts();
-    await this.#sendTraffic();
-    const messages = this.#countMessages();
-
-    await this.#time.runUntil(endUs + DRAIN_US);
-    const unansweredRequests = sum(this.#nodes.map(({ pending }) => pending));
-    const storeCalls = Math.round(this.#idle.skipped.storeCalls) + this.#countStoreCalls();
-    const keyUpdates = sum(this.#stores.map((store) => store.keyUpdates));
-
-    // After churn, the last counts must reach all nodes. The checks may need more time still.
-    const spreadUs = scenario.churnUs > 0 ? discoveryUs(configuration) : 0;
-    await this.#time.runUntil(endUs + Math.max(this.#checkers?.idleUs ?? 0, DRAIN_US + spreadUs));
+    const messages = await this.#runTraffic();
+    const afterDrain = await this.#drain();
+    await this.#waitForChecks();
 
     const measured = this.#meter.measured();
     const totals = {
@@ -85,20 +71,55 @@ export class NodeRun {
       movedShares: Math.max(...this.#stores.map((store) => store.movedShares)),
     };
     const verdicts = this.#checkers?.verdicts(this.#nodes, totals) ?? [];
-    return { ...measured, unansweredRequests, storeCalls, keyUpdates, messages, verdicts };
+    return { ...measured, ...afterDrain, messages, verdicts };
+  }
+
+  /** Returns the messages during the traffic, without those of the discovery before it. */
+  async #runTraffic(): Promise<MessageReport> {
+    await this.#time.runUntil(this.#setup.startUs);
+    this.#network.resetMessageCounts();
+    await this.#sendTraffic();
+    return this.#countMessages();
+  }
+
+  /** Lets the requests in flight end, and returns the totals at that time. */
+  async #drain() {
+    await this.#time.runUntil(this.#trafficEndUs + DRAIN_US);
+    return {
+      unansweredRequests: sum(this.#nodes.map(({ pending }) => pending)),
+      storeCalls: Math.round(this.#idle.skipped.storeCalls) + this.#countStoreCalls(),
+      keyUpdates: sum(this.#stores.map((store) => store.keyUpdates)),
+    };
+  }
+
+  /** After churn, the last counts must reach all nodes. The checks may need more time still. */
+  async #waitForChecks(): Promise<void> {
+    const { scenario, configuration } = this.#setup;
+    const spreadUs = scenario.churnUs > 0 ? discoveryUs(configuration) : 0;
+    const waitUs = Math.max(this.#checkers?.idleUs ?? 0, DRAIN_US + spreadUs);
+    await this.#time.runUntil(this.#trafficEndUs + waitUs);
+  }
+
+  get #trafficEndUs(): number {
+    return this.#setup.startUs + this.#setup.scenario.durationUs;
   }
 
   async #sendTraffic(): Promise<void> {
     const { scenario, configuration, startUs } = this.#setup;
-    const time = this.#time;
+    // Whether the last request may have left promises whose callbacks have not run yet.
     let hasOpenPromises = true;
 
     for (const request of createRequests(configuration.traffic, scenario.nodes, scenario.seed)) {
-      // runUntil() costs a tick of the real event loop. If nothing can happen before the request, just set the clock.
       const arrivalUs = startUs + request.atUs;
-      if (this.#idle.isLong(arrivalUs)) await this.#idle.pass(arrivalUs);
-      else if (hasOpenPromises || time.nextUs <= arrivalUs) await time.runUntil(arrivalUs);
-      else time.nowUs = arrivalUs;
+      const isQuiet = !hasOpenPromises && this.#time.nextUs > arrivalUs;
+      if (this.#idle.isLong(arrivalUs)) {
+        await this.#idle.pass(arrivalUs);
+      } else if (isQuiet) {
+        // Nothing can happen before the request, and runUntil() would cost a tick of the real event loop.
+        this.#time.nowUs = arrivalUs;
+      } else {
+        await this.#time.runUntil(arrivalUs);
+      }
 
       this.#meter.arrived(request);
       const node = this.#chooseNode(request);
@@ -106,7 +127,7 @@ export class NodeRun {
       else node.receive(request);
       hasOpenPromises = this.#backend !== undefined || (node?.isDeciding(request) ?? false);
     }
-    await this.#idle.pass(startUs + scenario.durationUs);
+    await this.#idle.pass(this.#trafficEndUs);
   }
 
   /** Returns the request's preferred node, or the next one that is ready. If none is, a joining node has to answer. */

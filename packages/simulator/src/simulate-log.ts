@@ -1,14 +1,14 @@
 // Replays a log against one policy, without a scenario file: first exactly, and then on several nodes.
 
-import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import { COORDINATIONS, compilePolicy, invalid, POLICY_OPTIONS } from "tidegate/internal/options";
-import { messageOf } from "tidegate/internal/platform";
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import { invalid } from "tidegate/internal/options";
+import { type FittedPolicy, fitPolicy, listCoordinations, optionsFor } from "./logs/fit-policy.ts";
 import type { Log } from "./logs/log-reader.ts";
 import { describeLog } from "./logs/log-warnings.ts";
 import { countDenials, replayExactly } from "./measure/replay-exactly.ts";
 import type { RunSetup } from "./measure/run-setup.ts";
 import { formatCount } from "./reports/format-counts.ts";
-import type { ConfigurationReport, Report } from "./reports/report.ts";
+import type { Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
 import { MAX_KEYS, MAX_REQUESTS, type ReplayedRequest } from "./scenario/replay.ts";
 import type { CheckedScenario } from "./scenario/scenario.ts";
@@ -35,17 +35,16 @@ export interface SimulateLogOptions extends SimulateOptions {
 const NOTABLE_SHARE = 0.02;
 const MAX_NAME_LENGTH = 100;
 
-/** The state that the steps of one replay share. */
-interface LogReplay {
+/** The input of both replays. */
+interface LogReplay extends Pick<FittedPolicy, "policy" | "unit"> {
   readonly log: Log;
   readonly options: SimulateLogOptions;
-  /** The policy without the settings that a log cannot answer. */
-  readonly policy: PolicyOptions;
-  /** The unit of the log's costs, if the limits have one. */
-  readonly unit: string | undefined;
-  /** Each step adds its remarks for the report. */
-  readonly notes: string[];
 }
+
+/** What a replay adds to the report. */
+type ReplayResult = Required<Pick<Report, "configurations" | "notes">>;
+
+const NO_RESULT: ReplayResult = { configurations: [], notes: [] };
 
 /**
  * Returns a report whose first configuration is one exact limiter.
@@ -58,24 +57,21 @@ export async function simulateLog(log: Log, options: SimulateLogOptions): Promis
   const description = describeLog(log);
   options.onStart(description);
 
-  const notes: string[] = [];
-  const policy = fitPolicy(options.policy, notes);
-  const unit = chooseUnit(policy.limits, options.cost, notes);
-  const replay = { log, options, policy, unit, notes };
-
+  const { policy, unit, notes } = fitPolicy(options.policy, options.cost);
+  const replay = { log, options, policy, unit };
   const exact = await replayOnExactLimiter(replay);
-  const coordinated = nodes ? await replayOnNodes(replay, nodes) : [];
+  const onNodes = nodes ? await replayOnNodes(replay, nodes) : NO_RESULT;
   return {
     ...exact,
     nodes: nodes ?? 1,
     log: description,
-    notes,
-    configurations: [...exact.configurations, ...coordinated],
+    notes: [...notes, ...exact.notes, ...onNodes.notes],
+    configurations: [...exact.configurations, ...onNodes.configurations],
   };
 }
 
-function replayOnExactLimiter(replay: LogReplay): Promise<Report> {
-  const { log, options, policy, notes } = replay;
+async function replayOnExactLimiter(replay: LogReplay): Promise<Report & ReplayResult> {
+  const { log, options, policy } = replay;
   // The requests are streamed from the log. The scenario needs only the last one, which sets its duration.
   const scenario = buildScenario(replay, {
     nodes: 1,
@@ -83,7 +79,8 @@ function replayOnExactLimiter(replay: LogReplay): Promise<Report> {
     requests: [{ atMs: log.durationMs, key: "last" }],
   });
 
-  return runScenario(scenario, options, async (setup) => {
+  const notes: string[] = [];
+  const exact = await runScenario(scenario, options, async (setup) => {
     const { report, deniedKeys } = await replayExactly(setup, log.requests);
     if (!log.hasWholeSeconds || report.denied.requests === 0) return report;
 
@@ -101,15 +98,13 @@ function replayOnExactLimiter(replay: LogReplay): Promise<Report> {
     }
     return report;
   });
+  return { ...exact, notes };
 }
 
-async function replayOnNodes(
-  replay: LogReplay,
-  nodes: number,
-): Promise<readonly ConfigurationReport[]> {
-  const { log, options, policy, notes } = replay;
-  const policies = listCoordinations(policy, options.coordinations, notes);
-  if (Object.keys(policies).length === 0) return [];
+async function replayOnNodes(replay: LogReplay, nodes: number): Promise<ReplayResult> {
+  const { log, options, policy } = replay;
+  const { policies, notes } = listCoordinations(policy, options.coordinations);
+  if (Object.keys(policies).length === 0) return { configurations: [], notes };
 
   const scenario = buildScenario(replay, { nodes, policies, requests: log.requests });
   const { configurations } = await runScenario(scenario, options, (setup) =>
@@ -123,7 +118,7 @@ async function replayOnNodes(
       "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
     );
   }
-  return configurations;
+  return { configurations, notes };
 }
 
 interface ScenarioContent {
@@ -171,114 +166,4 @@ function validateSize({ requests, callers }: Log): void {
     wrong: `takes at most ${formatCount(MAX_REQUESTS, "request")} of ${formatCount(MAX_KEYS, "caller")}`,
     remedy: "leave it out, or pass a part of the log, such as its busiest hour",
   });
-}
-
-/** Leaves out the settings that a log cannot answer, and notes those that change the result. */
-function fitPolicy(
-  { shadow, thresholds, regions, ...policy }: PolicyOptions,
-  notes: string[],
-): PolicyOptions {
-  if (regions) notes.push("The log is replayed against the whole limit, not the part of a region.");
-  if (policy.plans) {
-    notes.push("Callers have a plan only if an override of the file gives them one.");
-  }
-  if (policy.limits.some(({ algorithm }) => algorithm === "leaky-bucket")) {
-    notes.push(
-      "A leaky bucket also delays requests. Those count as allowed, however long they wait.",
-    );
-  }
-
-  const { plans = {}, overrides = [] } = policy;
-  const limits = withoutPermits(policy.limits);
-  const reason = "a replay lacks the duration of each request";
-  if (limits.length === 0) {
-    throw invalid({ path: ["limits"], wrong: "must have a rate limit", remark: reason });
-  }
-
-  const allLists = [
-    policy.limits,
-    ...Object.values(plans),
-    ...overrides.map((override) => override.limits ?? []),
-  ];
-  if (allLists.flat().some(holdsPermits)) {
-    notes.push(`Concurrency limits are left out, because ${reason}.`);
-  }
-
-  return {
-    ...policy,
-    limits,
-    plans: Object.fromEntries(
-      Object.entries(plans).map(([plan, list]) => [plan, withoutPermits(list)]),
-    ),
-    overrides: overrides.flatMap((override) => {
-      if (override.limits === undefined) return override;
-      const rateLimits = withoutPermits(override.limits);
-      return rateLimits.length === 0 ? [] : { ...override, limits: rateLimits };
-    }),
-  };
-}
-
-function holdsPermits({ algorithm }: Limit): boolean {
-  return algorithm === "concurrency";
-}
-
-function withoutPermits(limits: readonly Limit[]): Limit[] {
-  return limits.filter((limit) => !holdsPermits(limit));
-}
-
-/** Returns the unit of the log's costs. Limits without a unit then count requests. */
-function chooseUnit(
-  limits: readonly Limit[],
-  costField: string | undefined,
-  notes: string[],
-): string | undefined {
-  const units = [...new Set(limits.flatMap(({ unit }) => unit ?? []))];
-  let unit: string | undefined;
-  if (costField && units.length > 0) {
-    // If there are several units, the field must have the name of one.
-    unit = units.length === 1 ? units[0] : units.find((name) => name === costField);
-    if (unit === undefined) {
-      throw invalid({
-        path: ["--cost"],
-        expected: `a field that is named ${units.join(" or ")}`,
-        got: costField,
-      });
-    }
-  }
-
-  const withoutCosts = units.filter((name) => name !== unit);
-  if (withoutCosts.length > 0) {
-    notes.push(
-      `The limits on ${withoutCosts.join(" and ")} lack their true costs. Name that field of the log in --cost.`,
-    );
-  }
-  return unit;
-}
-
-/** Returns the policy without the settings of other coordinations. */
-function optionsFor(coordination: CoordinationName, policy: PolicyOptions): PolicyOptions {
-  const entries = Object.entries(policy).filter(
-    ([name]) =>
-      name === "blockFor" || POLICY_OPTIONS[name as keyof PolicyOptions].includes(coordination),
-  );
-  return { ...Object.fromEntries(entries), limits: policy.limits, coordination };
-}
-
-/** Returns the policy for each coordination that supports it, and notes the others. */
-function listCoordinations(
-  policy: PolicyOptions,
-  coordinations: readonly CoordinationName[] = COORDINATIONS,
-  notes: string[],
-): Record<string, PolicyOptions> {
-  const policies: Record<string, PolicyOptions> = {};
-  for (const coordination of coordinations) {
-    const options = optionsFor(coordination, policy);
-    try {
-      compilePolicy("log", options, { coordination, region: "" });
-      policies[coordination] = options;
-    } catch (error) {
-      notes.push(`"${coordination}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
-    }
-  }
-  return policies;
 }

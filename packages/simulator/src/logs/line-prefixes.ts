@@ -11,21 +11,26 @@ function definePrefix(kind: string, pattern: string) {
 
 /** A line can have several, in this order. */
 const PREFIXES = [
-  // The name of a file, but not a virtual host with its port.
+  // "access.log.1:", but not a virtual host with its port, as in "my.log.org:80 "
   definePrefix("grep", String.raw`[\w./-]*[._]log\b[\w.-]*:(?!\d* )`),
+  // "<14>1 2026-01-31T12:00:00Z host nginx 7 - - "
   definePrefix("syslog", String.raw`<\d+>1 \S+ \S+ (?<source>\S+) \S+ \S+ (?:-|\[.*?\]) `),
+  // "Jan 31 12:00:00 host nginx[7]: "
   definePrefix(
     "syslog",
     String.raw`(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ [\d:.]+|${ISO_TIME}) (?:\S+ )?${TAG} +`,
   ),
+  // "web-1  | "
   definePrefix("Docker Compose", String.raw`(?<source>[\w.-]+?)(?:[-_]\d+)? +\| `),
+  // "[pod/web-7d4b/nginx] "
   definePrefix("kubectl", String.raw`\[pod/[^/]+/(?<source>[^\]]+)\] `),
+  // "2026-01-31T12:00:00Z stdout F ", or with "P" if the line continues
   definePrefix("a pod's file", `${ISO_TIME} std(?:out|err) (?:F|(?<isPartial>P)) `),
-  // Docker and kubectl write nanoseconds. The lines of AWS begin with microseconds.
+  // "2026-01-31T12:00:00.123456789Z " of Docker and kubectl. With fewer digits, it would be the time of a line of AWS.
   definePrefix("--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `),
 ];
 
-/** Most lines have none, and one test of all prefixes is faster than seven. */
+/** Most lines have none, and one test is faster than seven. The groups lose their names, which would clash. */
 const ANY_PREFIX = new RegExp(
   `^(?:${PREFIXES.map(({ prefix }) => prefix.source.replace(/\?<\w+>/g, "?:")).join("|")})`,
 );

@@ -1,11 +1,12 @@
 // Turns the lines of a log into requests. It works in two phases: first it collects a sample of lines, from which the
 // fields with the key and the time are chosen. Then it reads the sample and all further lines by those fields.
 
-import { type ChosenFields, chooseFields, type LogFields, RejectedLog } from "./choose-fields.ts";
+import { type ChosenFields, chooseFields, type LogFields } from "./choose-fields.ts";
 import type { SkippedLine, SplitLine } from "./line-fields.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
 import { splitLines } from "./log-bytes.ts";
 import { createLineSplitter } from "./log-lines.ts";
+import { RejectedLog } from "./log-sample.ts";
 import { LoggedRequests, type SortedRequests } from "./logged-requests.ts";
 import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
 import { readRequest } from "./read-request.ts";
@@ -117,10 +118,10 @@ export class LogReader {
   }
 
   #endSampling(sample: readonly LogLine[]): void {
-    const splitLines = sample
-      .map(({ content }) => content)
-      .filter((content) => "fields" in content);
-    const fields = chooseFields(splitLines, this.#given, this.#doubts);
+    const lines = sample.map(({ content }) => content).filter((content) => "fields" in content);
+    const { choice: fields, doubts } = chooseFields(lines, this.#given);
+    for (const doubt of doubts) this.#doubts.add(doubt);
+
     this.#phase = { name: "reading", fields };
     for (const line of sample) this.#read(line, fields);
   }

@@ -5,6 +5,7 @@
 
 import { ownCopy } from "tidegate/internal/options";
 import type { ReplayedRequest } from "../scenario/replay.ts";
+import { addTo } from "../world/sums.ts";
 import { type Entry, ExternalSort } from "./external-sort.ts";
 
 const SECOND_MS = 1_000;
@@ -35,16 +36,13 @@ interface LoggedCaller {
   firstMs: number;
   /** Its position in each second, from 0 to 1. */
   phase: number;
-  /** Scratch space, which spares a map for each second: its requests in that second, and those with a time so far. */
-  inSecond: number;
-  placed: number;
 }
 
 export class LoggedRequests {
   #hasWholeSeconds = true;
   #hasWholeMinutes = true;
   #startMs = Number.POSITIVE_INFINITY;
-  /** The entries with the latest time. */
+  /** The entries with the latest time. They give the duration of the log without a pass over all entries. */
   #latest: Entry[] = [];
   readonly #entries = new ExternalSort();
   readonly #callers: LoggedCaller[] = [];
@@ -102,8 +100,6 @@ export class LoggedRequests {
       requests: 0,
       firstMs,
       phase: 0,
-      inSecond: 0,
-      placed: 0,
     };
     this.#callers.push(caller);
     this.#callersByKey.set(caller.key, caller);
@@ -136,19 +132,18 @@ export class LoggedRequests {
       });
     }
 
-    for (const entry of entries) this.#callerOf(entry).inSecond += 1;
+    // Three requests of a caller with the phase 0.5 arrive at 490, 496.7 and 503.3 ms, if the span is 20 ms.
+    const totals = new Map<number, number>();
+    for (const { caller } of entries) addTo(totals, caller, 1);
+
+    const placed = new Map<number, number>();
     const requests: LoggedRequest[] = [];
     for (const entry of entries) {
-      const caller = this.#callerOf(entry);
-      const fromMs = entry.atMs - this.#startMs + Math.floor(caller.phase * (SECOND_MS - spanMs));
-      const atMs = fromMs + (spanMs * caller.placed) / caller.inSecond;
-      requests.push({ atMs, key: caller.key, cost: entry.cost });
-
-      caller.placed += 1;
-      if (caller.placed === caller.inSecond) {
-        caller.placed = 0;
-        caller.inSecond = 0;
-      }
+      const { key, index, phase } = this.#callerOf(entry);
+      const fromMs = entry.atMs - this.#startMs + Math.floor(phase * (SECOND_MS - spanMs));
+      const offsetMs = (spanMs * (placed.get(index) ?? 0)) / totals.get(index)!;
+      requests.push({ atMs: fromMs + offsetMs, key, cost: entry.cost });
+      addTo(placed, index, 1);
     }
     return requests.sort((a, b) => a.atMs - b.atMs);
   }

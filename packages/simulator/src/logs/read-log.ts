@@ -2,9 +2,10 @@
 
 import { gunzipSync } from "node:zlib";
 import { whyUnreadable } from "tidegate-schema";
-import { type LogFields, RejectedLog } from "./choose-fields.ts";
+import type { LogFields } from "./choose-fields.ts";
 import { isGzip, unpack } from "./log-bytes.ts";
 import { type Log, LogReader } from "./log-reader.ts";
+import { RejectedLog } from "./log-sample.ts";
 
 /** Maximum size of a log that is unpacked in one piece, in bytes. */
 const MAX_LOG_BYTES = 512 * 1_048_576;

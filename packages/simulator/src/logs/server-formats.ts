@@ -1,8 +1,7 @@
 // Splits the lines of access logs in the text formats of web servers, proxies and load balancers.
 
-import { isIP } from "node:net";
+import { type ClientFields, splitClient } from "./apache-client.ts";
 import {
-  CONVERT_THE_LOG,
   isPresent,
   lastHop,
   SERVER_MESSAGE,
@@ -10,55 +9,57 @@ import {
   type SplitLine,
 } from "./line-fields.ts";
 
-const SEVERAL_ADDRESSES = `begins with several addresses, and each can be the client's; ${CONVERT_THE_LOG}`;
-const UNKNOWN_PREFIX = `has unknown fields before its time, and no IP address among them; ${CONVERT_THE_LOG}`;
-
 /** The error logs of nginx and Apache. They may quote a request that the access log has too. */
 const ERROR_LINE = /^(\d{4}\/\d\d\/\d\d [\d:]+|\[\w{3} \w{3} [^\]]+\]) \[[\w:]+\]/;
-/** An IP address, no identity, and a user: "192.0.2.1 - jane". */
-const USUAL_CLIENT = /^([\d.]+|[\da-f:]+) - ([\w-]+)$/;
-const PORT = /:\d+$/;
-
 const GROUP_NAME = /\?<(\w+)>/g;
+
+/** Returns the pattern of a field in double quotes, in which a backslash escapes the next character. */
 const quoted = (name: string) => String.raw`"(?<${name}>[^"\\]*(?:\\.[^"\\]*)*)"`;
 
-/** All groups of these patterns must be named or non-capturing. */
-const FORMATS = Object.entries({
-  // Apache's common, combined and vhost_combined, which nginx, Traefik and others have too.
-  "Apache or nginx":
-    String.raw`^(?<client>.+?) \[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d{1,3}|-) (?<bytes>\d+|-)` +
-    `(?: ${quoted("referrer")} ${quoted("agent")}(?: ${quoted("forwarded")})?)?`,
-  // AWS Application and Classic Load Balancer. An IPv6 address has no brackets before its port.
-  "AWS load balancer":
-    String.raw`^(?:\w+ )?(?<time>\d{4}-\S+Z) \S+ (?<address>\S+):\d+ \S+ \S+ \S+ \S+ (?<status>\d{3}|-) \S+ \d+ ` +
-    String.raw`(?<bytes>\d+) ${quoted("request")} ${quoted("agent")}`,
-  // Envoy, and Istio, which adds fields in the middle and at the end.
-  Envoy:
-    String.raw`^\[(?<time>[^\]]+)\] ${quoted("request")} (?<status>\d+) .*?\d+ (?<bytes>\d+) \S+ \S+ ` +
-    `${quoted("forwarded")} ${quoted("agent")} "[^"]*" ${quoted("host")} "[^"]*"` +
-    String.raw`(?: \S+ \S+ \S+ (?<remote>\S+))?`,
-  // Its formats for HTTP and for TCP.
-  HAProxy:
-    String.raw`^(?:<\d+>|\S+: )?(?<address>\S+):\d+ \[(?<time>[^\]]+)\] \S+ \S+/\S+ [-+\d/]+ ` +
-    String.raw`(?:(?<status>-?\d+) )?\+?(?<bytes>\d+) (?:[^"]* ${quoted("request")})?`,
-  // Without its header.
-  CloudFront:
-    String.raw`^(?<time>\d{4}-\d\d-\d\d\t[\d:]+)\t\S+\t(?<bytes>\d+)\t(?<address>\S+)\t(?<method>[A-Z]+)\t` +
-    String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`,
-}).map(([name, pattern]) => ({
-  format: name,
-  // Named groups make a match twice as slow, so they become numbered ones.
-  pattern: new RegExp(pattern.replace(GROUP_NAME, "")),
-  groupIndexes: new Map(
-    Array.from(pattern.matchAll(GROUP_NAME), ([, group], index) => [group!, index + 1]),
-  ),
-}));
+// Apache's common, combined and vhost_combined, which nginx, Traefik and others have too.
+const APACHE = defineFormat("Apache or nginx", [
+  String.raw`^(?<client>.+?) \[(?<time>[^\]]+)\] `, // 192.0.2.1 - jane [31/Jan/2026:12:00:00 +0100]
+  String.raw`${quoted("request")} (?<status>\d{1,3}|-) (?<bytes>\d+|-)`, // "GET / HTTP/1.1" 200 512
+  `(?: ${quoted("referrer")} ${quoted("agent")}(?: ${quoted("forwarded")})?)?`, // "-" "curl" "192.0.2.7"
+]);
+
+// The Application and the Classic Load Balancer. An IPv6 address has no brackets before its port.
+const AWS_LOAD_BALANCER = defineFormat("AWS load balancer", [
+  String.raw`^(?:\w+ )?(?<time>\d{4}-\S+Z) \S+ `, // https 2026-01-31T12:00:00.000000Z app/lb/1
+  String.raw`(?<address>\S+):\d+ \S+ `, // 192.0.2.1:2817 10.0.0.1:80
+  String.raw`\S+ \S+ \S+ `, // three durations
+  String.raw`(?<status>\d{3}|-) \S+ \d+ (?<bytes>\d+) `, // 200 200 34 512
+  `${quoted("request")} ${quoted("agent")}`, // "GET https://example.org/ HTTP/1.1" "curl"
+]);
+
+// Istio has this format too, with more fields in the middle and at the end.
+const ENVOY = defineFormat("Envoy", [
+  String.raw`^\[(?<time>[^\]]+)\] ${quoted("request")} `, // [2026-01-31T12:00:00.000Z] "GET / HTTP/1.1"
+  String.raw`(?<status>\d+) .*?\d+ (?<bytes>\d+) \S+ \S+ `, // 200 - 0 512 3 2
+  `${quoted("forwarded")} ${quoted("agent")} "[^"]*" `, // "192.0.2.1" "curl" "request-id"
+  `${quoted("host")} "[^"]*"`, // "example.org" "10.0.0.1:80"
+  String.raw`(?: \S+ \S+ \S+ (?<remote>\S+))?`, // Istio: a cluster, two local addresses, 192.0.2.1:2817
+]);
+
+// Its format for TCP has no status and no request.
+const HAPROXY = defineFormat("HAProxy", [
+  String.raw`^(?:<\d+>|\S+: )?(?<address>\S+):\d+ `, // haproxy[7]: 192.0.2.1:2817
+  String.raw`\[(?<time>[^\]]+)\] `, // [31/Jan/2026:12:00:00.000]
+  String.raw`\S+ \S+/\S+ [-+\d/]+ `, // frontend backend/server 0/0/1/2/3
+  String.raw`(?:(?<status>-?\d+) )?\+?(?<bytes>\d+) `, // 200 512
+  `(?:[^"]* ${quoted("request")})?`, // - - ---- 1/1/1/1/0 0/0 "GET / HTTP/1.1"
+]);
+
+// For a log that has lost its header. Tabs separate the fields.
+const CLOUDFRONT = defineFormat("CloudFront", [
+  String.raw`^(?<time>\d{4}-\d\d-\d\d\t[\d:]+)\t\S+\t`, // 2026-01-31 12:00:00 FRA2
+  String.raw`(?<bytes>\d+)\t(?<address>\S+)\t(?<method>[A-Z]+)\t`, // 512 192.0.2.1 GET
+  String.raw`(?<host>\S+)\t(?<path>\S+)\t(?<status>\d+)`, // example.org /index.html 200
+]);
+
+const FORMATS = [APACHE, AWS_LOAD_BALANCER, ENVOY, HAPROXY, CLOUDFRONT];
 
 type ReadGroup = (name: string) => string | undefined;
-
-/** The fields before the time in Apache's formats, or the reason why they cannot be told apart. */
-type ClientFields =
-  { readonly fields: Readonly<Record<string, string | undefined>> } | { readonly problem: string };
 
 const NO_CLIENT: ClientFields = { fields: {} };
 
@@ -110,38 +111,15 @@ function readField(group: ReadGroup, name: string): string | undefined {
 }
 
 /**
- * Splits the text before the time: "192.0.2.1 - jane", or "example.org:80 192.0.2.1 - jane" in vhost_combined.
- * Returns a problem for several IP addresses, as in "10.0.0.1 [192.0.2.1] - -", because each can be the client's.
+ * Joins the pieces of a pattern, in which all groups must be named or non-capturing. Named groups make a match twice as
+ * slow, so they become numbered ones, with a map from each name to its number.
  */
-function splitClient(text: string): ClientFields {
-  // The usual form needs no search for IP addresses, which takes longer than all the rest of a line.
-  const usual = USUAL_CLIENT.exec(text);
-  if (usual) {
-    const [, address, user] = usual;
-    return { fields: { address, user } };
-  }
-
-  const allWords = text.split(" ");
-  const hasHost = beginsWithHost(allWords);
-  const words = hasHost ? allWords.slice(1) : allWords;
-  const addresses = words.flatMap((word) => word.split(/[^\w.:]+/)).filter(isAddress);
-  if (new Set(addresses).size > 1 || words[0]?.includes(",")) return { problem: SEVERAL_ADDRESSES };
-
-  // After an unknown prefix, the IP address is still followed by the identity and the user.
-  const start = words.slice(0, -2).findIndex((word) => addresses.includes(word));
-  if (start < 0 && words.length > 3 && words[1] !== "-") return { problem: UNKNOWN_PREFIX };
-
-  const [address, identity, ...user] = words.slice(Math.max(start, 0));
+function defineFormat(format: string, pieces: readonly string[]) {
+  const source = pieces.join("");
+  const names = Array.from(source.matchAll(GROUP_NAME), ([, name]) => name);
   return {
-    fields: { host: hasHost ? allWords[0] : undefined, address, identity, user: user.join(" ") },
+    format,
+    pattern: new RegExp(source.replace(GROUP_NAME, "")),
+    groupIndexes: new Map(names.map((name, index) => [name, index + 1])),
   };
-}
-
-function beginsWithHost([first = "", second = ""]: readonly string[]): boolean {
-  if (isIP(first) !== 0 || first.includes(",")) return false;
-  return isIP(second) !== 0 || (PORT.test(first) && second !== "-");
-}
-
-function isAddress(word: string): boolean {
-  return isIP(word) !== 0 || isIP(word.replace(PORT, "")) !== 0;
 }

@@ -93,7 +93,7 @@ interface ConfigurationContext extends ScenarioContext {
 /** Checks a configuration against the rest of the scenario. Returns undefined if its policy is invalid. */
 export function completeConfiguration(
   name: string,
-  given: ConfigurationOptions,
+  written: ConfigurationOptions,
   context: ConfigurationContext,
 ): CheckedConfiguration | undefined {
   // The other checks depend on the coordination.
@@ -101,30 +101,23 @@ export function completeConfiguration(
 
   const report: ReportProblem = (problem) =>
     context.report(below(["configurations", name], problem));
-  const { coordination = "central", gossip, envoys, ...others } = given;
+  const { coordination = "central", gossip, envoys, ...policyOptions } = written;
   if (gossip !== undefined && coordination !== "gossip") {
     const expected = "left out unless coordination is gossip";
     report({ path: ["gossip"], expected, got: coordination });
   }
 
-  const options = { ...others, coordination };
-  const { regions, ...undivided } = options;
-  const compiled = compile(undivided, "", report);
+  const options = { ...policyOptions, coordination };
+  const compiled = compileForAllRegions(options, report);
   if (compiled === undefined) return undefined;
 
   const limits = listAllLimits(compiled);
   const traffic = context.traffic.map((stream) => fitStream(stream, compiled.plans));
-  checkStreams(name, undivided, { ...context, traffic });
-  if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
-    const remedy = "give keys their plan with overrides, not in the traffic";
-    report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
-  }
-  if (regions) checkRegions({ limits: options.limits, coordination, regions }, context, report);
-  if (hasTrait(limits, "holdsPermits") && !context.hasBackend) {
-    const wrong = "need a backend in the scenario, for the time that a permit is held";
-    report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
-  }
-  if (envoys !== undefined) checkEnvoys(given, compiled.limits, context, report);
+  checkStreams(name, options, { ...context, traffic });
+  checkPlans(coordination, traffic, report);
+  checkRegions(options, context, report);
+  checkPermits(limits, context, report);
+  if (envoys !== undefined) checkEnvoys(written, compiled.limits, context, report);
 
   return {
     name,
@@ -148,18 +141,47 @@ function compile(options: CoordinatedPolicy, region: string, report: ReportProbl
   );
 }
 
+/** The checks of a simulation need the whole limits, so this leaves out their division among regions. */
+function compileForAllRegions({ regions, ...options }: CoordinatedPolicy, report: ReportProblem) {
+  return compile(options, "", report);
+}
+
 /** Stops at the first region with a problem, because the others would mostly repeat it. */
 function checkRegions(
-  options: CoordinatedPolicy,
+  { limits, coordination, regions }: CoordinatedPolicy,
   context: ScenarioContext,
   report: ReportProblem,
 ): void {
+  if (!regions) return;
   for (const region of new Set(context.regions)) {
-    const compiled = compile(options, region, report);
+    const compiled = compile({ limits, coordination, regions }, region, report);
     if (compiled === undefined) return;
   }
 }
 
+function checkPlans(
+  coordination: CoordinationName,
+  traffic: readonly CheckedTraffic[],
+  report: ReportProblem,
+): void {
+  if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
+    const remedy = "give keys their plan with overrides, not in the traffic";
+    report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
+  }
+}
+
+function checkPermits(
+  limits: readonly CompiledLimit[],
+  { hasBackend }: ScenarioContext,
+  report: ReportProblem,
+): void {
+  if (hasTrait(limits, "holdsPermits") && !hasBackend) {
+    const wrong = "need a backend in the scenario, for the time that a permit is held";
+    report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
+  }
+}
+
+/** Sends one request of each stream to a real limiter, so that the library's own rules for costs and plans apply. */
 function checkStreams(name: string, options: PolicyOptions, context: ConfigurationContext): void {
   for (const [index, stream] of context.traffic.entries()) {
     attempt(
@@ -218,12 +240,12 @@ function completeEnvoys({ count, distribution, stops }: EnvoysOptions): CheckedE
 }
 
 function checkEnvoys(
-  { envoys, limits, ...others }: ConfigurationOptions,
+  { envoys, limits, ...unsupported }: ConfigurationOptions,
   compiled: LimitSet,
   { traffic, hasBackend }: ConfigurationContext,
   report: ReportProblem,
 ): void {
-  for (const name of Object.keys(others)) {
+  for (const name of Object.keys(unsupported)) {
     report({ path: [name], expected: "left out with envoys" });
   }
 

@@ -1,4 +1,7 @@
 // The declaration of a scenario. Its type, its checks in code and in files, and its defaults follow from it.
+//
+// Validation goes on after a problem, so that the user sees all of them at once. For that, `orElse` puts a stand-in in
+// the place of an invalid value, and `isWrong` tells later checks not to trust it. Such a scenario is never run.
 
 import {
   describeProblem,
@@ -25,7 +28,7 @@ import {
   completeConfiguration,
   configuration,
 } from "./configurations.ts";
-import { completeFaults, type FaultOptions, fault } from "./faults.ts";
+import { type CheckedFault, completeFaults, type FaultOptions, fault } from "./faults.ts";
 import { completeNetwork, DEFAULT_NETWORK, network } from "./network.ts";
 import { assignRegions, nodes } from "./nodes.ts";
 import { createNameSchema, DAY_MS, orElse, type ProblemSink, toUs } from "./shared-schemas.ts";
@@ -93,18 +96,35 @@ export type Scenario = SectionOf<typeof scenarioEntries>;
  * A valid scenario with all defaults filled in.
  * @internal
  */
-export interface CheckedScenario extends Readonly<ReturnType<typeof completeScenario>> {}
+export interface CheckedScenario {
+  readonly name: string;
+  readonly seed: number;
+  /** The period of `churn`; 0 without it. */
+  readonly churnUs: number;
+  readonly durationUs: number;
+  /** Whether all requests are recorded ones. */
+  readonly isReplay: boolean;
+  readonly start: CheckedTraffic["start"] | undefined;
+  /** Number of nodes. */
+  readonly nodes: number;
+  /** Region of each node; "" if the scenario has no regions. */
+  readonly regions: readonly string[];
+  readonly clockSkewMs: number;
+  readonly network: ReturnType<typeof completeNetwork>;
+  readonly backend: ReturnType<typeof completeBackend> | undefined;
+  readonly traffic: readonly CheckedTraffic[];
+  readonly configurations: readonly CheckedConfiguration[];
+  readonly faults: readonly CheckedFault[];
+}
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
-export function completeScenario(scenario: Scenario, sink: ProblemSink) {
+export function completeScenario(scenario: Scenario, sink: ProblemSink): CheckedScenario {
   const { backend, churn, faults = [] } = scenario;
   const durationUs = chooseDurationUs(scenario, sink);
   const regions = assignRegions(scenario.nodes, sink);
   const hasBackend = backend !== undefined || sink.isWrong(["backend"]);
   const context = { ...sink, durationUs, regions, hasBackend };
-  const traffic = scenario.traffic.map<CheckedTraffic>((stream, index) =>
-    completeStream(stream, index, context),
-  );
+  const traffic = scenario.traffic.map((stream, index) => completeStream(stream, index, context));
   checkConfigurationCount(scenario, sink);
   checkChurn(scenario, sink);
 
@@ -113,19 +133,16 @@ export function completeScenario(scenario: Scenario, sink: ProblemSink) {
     seed: scenario.seed ?? 1,
     churnUs: toUs(churn ?? 0),
     durationUs,
-    /** Whether all requests are recorded ones. */
     isReplay: traffic.every(({ replay }) => replay !== undefined),
     start: traffic.find(({ start }) => start)?.start,
-    /** Number of nodes. */
     nodes: regions?.length ?? 0,
-    /** Region of each node; "" if the scenario has no regions. */
     regions: regions ?? [],
     clockSkewMs: scenario.nodes.clockSkewMs ?? 0,
     network: completeNetwork(DEFAULT_NETWORK, scenario.network),
     backend:
       backend && !sink.isWrong(["backend", "latency"]) ? completeBackend(backend) : undefined,
     traffic,
-    configurations: Object.entries(scenario.configurations).flatMap<CheckedConfiguration>(
+    configurations: Object.entries(scenario.configurations).flatMap(
       ([name, options]) => completeConfiguration(name, options, { ...context, traffic }) ?? [],
     ),
     faults: completeFaults(faults, context),

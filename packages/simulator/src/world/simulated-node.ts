@@ -3,7 +3,7 @@
 
 import type { Decision, Limiter, Reservation } from "tidegate";
 import { costOf, type GossipStatus, type Part, unitsOf } from "tidegate/internal";
-import { POLICY } from "../scenario/configurations.ts";
+import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import { type InstanceOptions, LimiterInstance } from "./limiter-instance.ts";
 import type { SimulatedBackend } from "./simulated-backend.ts";
 import { SimulatedProcess } from "./simulated-process.ts";
@@ -14,6 +14,8 @@ import type { VirtualTime } from "./virtual-time.ts";
  * - "ready": the node takes requests.
  * - "joining": after a restart with gossip, it waits for the counts of its peers.
  * - "down": it has crashed, or is shutting down.
+ *
+ * `crash` and `stop` lead to "down". `restart` and `redeploy` lead to "ready", with gossip by way of "joining".
  */
 type NodeState = "ready" | "joining" | "down";
 
@@ -40,21 +42,26 @@ export interface DecidedRequest {
   readonly decidedUs: number;
 }
 
+interface NodeClock {
+  /** Its offset from the virtual time. */
+  readonly skewUs: number;
+  /** How often it was set. */
+  readonly steps: number;
+  /** The virtual time at which it was last set, or 0. */
+  readonly steppedUs: number;
+}
+
 export class SimulatedNode {
   readonly index: number;
-  /** The virtual time at which the clock was last set, or 0. */
-  steppedUs = 0;
-  /** How often the clock was set. */
-  clockSteps = 0;
-  longestStopUs = 0;
-
   readonly #options: NodeOptions;
   readonly #time: VirtualTime;
   readonly #pending = new Set<SimulatedRequest>();
-  #skewUs: number;
+  #clock: NodeClock;
+  #longestStopUs = 0;
   #state: NodeState = "ready";
   /** Number of crashes and redeployments so far. */
   #generation = 0;
+  /** A crash replaces the process. A redeployment replaces only the instance of the limiter. */
   #process: SimulatedProcess;
   #instance: LimiterInstance;
   /** The current instance, and those that are still closing after a redeployment. */
@@ -64,7 +71,7 @@ export class SimulatedNode {
     this.index = options.index;
     this.#options = options;
     this.#time = options.store.time;
-    this.#skewUs = options.skewUs;
+    this.#clock = { skewUs: options.skewUs, steps: 0, steppedUs: 0 };
     this.#process = new SimulatedProcess(this.#time);
     this.#instance = this.#startInstance();
   }
@@ -75,7 +82,19 @@ export class SimulatedNode {
 
   /** Time on the node's wall clock. */
   get clockUs(): number {
-    return this.#time.nowUs + this.#skewUs;
+    return this.#time.nowUs + this.#clock.skewUs;
+  }
+
+  get clockSteps(): number {
+    return this.#clock.steps;
+  }
+
+  get steppedUs(): number {
+    return this.#clock.steppedUs;
+  }
+
+  get longestStopUs(): number {
+    return this.#longestStopUs;
   }
 
   /** Number of requests without an answer. */
@@ -133,7 +152,7 @@ export class SimulatedNode {
     const startUs = this.#time.nowUs;
     this.#state = "down";
     this.#instance.limiter.close().then(() => {
-      this.longestStopUs = Math.max(this.longestStopUs, this.#time.nowUs - startUs);
+      this.#longestStopUs = Math.max(this.#longestStopUs, this.#time.nowUs - startUs);
       this.#options.file?.save();
       this.crash();
     });
@@ -151,7 +170,9 @@ export class SimulatedNode {
     this.#state = "joining";
     const generation = this.#generation;
     this.#instance.limiter.ping().then(() => {
-      if (generation === this.#generation && this.#state === "joining") this.#state = "ready";
+      // The node may have crashed, stopped or been redeployed while it waited.
+      const isStillJoining = generation === this.#generation && this.#state === "joining";
+      if (isStillJoining) this.#state = "ready";
     });
   }
 
@@ -183,9 +204,8 @@ export class SimulatedNode {
 
   /** Moves the wall clock by `stepUs`, which may be negative. */
   stepClock(stepUs: number): void {
-    this.clockSteps += 1;
-    this.steppedUs = this.#time.nowUs;
-    this.#skewUs += stepUs;
+    const { skewUs, steps } = this.#clock;
+    this.#clock = { skewUs: skewUs + stepUs, steps: steps + 1, steppedUs: this.#time.nowUs };
   }
 
   #startInstance(): LimiterInstance {
@@ -200,7 +220,7 @@ export class SimulatedNode {
     const process = this.#process;
     const instance = this.#instance;
     const generation = this.#generation;
-    const parts = this.#listParts(request);
+    const parts = listParts(this.#options.configuration, request, this.clockUs);
     const answer = (decision: Decision, decidedUs: number, endUs?: number) => {
       this.#pending.delete(request);
       onAnswered({ request, decision, node: this, generation, parts, endUs, decidedUs });
@@ -238,14 +258,19 @@ export class SimulatedNode {
       process.run(() => settle(this.#instance.limiter)),
     );
   }
+}
 
-  #listParts(request: SimulatedRequest): Part[] {
-    const { key, plan, cost } = toCheckRequest(request);
-    const { used = cost } = request.traffic;
-    const policies = this.#options.configuration.limitsOf(key, plan, this.clockUs)?.policies ?? [];
-    return policies.map((policy) => {
-      const estimate = costOf(policy, cost);
-      return { policy, key, cost: Math.min(estimate, unitsOf(policy, used) ?? estimate) };
-    });
-  }
+/** Returns the units that a request keeps on each counter: its estimate, or its true cost if that is less. */
+function listParts(
+  configuration: CheckedConfiguration,
+  request: SimulatedRequest,
+  clockUs: number,
+): Part[] {
+  const { key, plan, cost } = toCheckRequest(request);
+  const { used = cost } = request.traffic;
+  const policies = configuration.limitsOf(key, plan, clockUs)?.policies ?? [];
+  return policies.map((policy) => {
+    const estimate = costOf(policy, cost);
+    return { policy, key, cost: Math.min(estimate, unitsOf(policy, used) ?? estimate) };
+  });
 }
