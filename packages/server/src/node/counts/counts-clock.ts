@@ -13,19 +13,24 @@ export interface SaveTimes {
   readonly latestMs: number;
 }
 
+interface Downtime {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
 /** A clock that is behind by at most this much counts as right. */
 const MAX_SKEW_MS = 5_000;
-/** If the service seems to have been down for longer, the clock may be ahead. */
-const LONG_STOP_MS = 86_400_000;
 
 export class CountsClock {
   readonly #wall: ReturnType<typeof withSteady>;
+  /** The latest time of any save, in this run or an earlier one. */
   #latestMs = 0;
   /** The offset from the wall clock. It is 0 except between beginLoad() and endLoad(). */
   #shiftUs = 0;
   /** The sum of the steps that happened while the service was down. */
   #steppedUs = 0;
-  #problem: string | undefined;
+  /** The times that beginLoad() has found. */
+  #start: { readonly nowMs: number; readonly latestMs: number } | undefined;
 
   constructor(clock: Clock = createSystemClock()) {
     this.#wall = withSteady(clock);
@@ -45,31 +50,29 @@ export class CountsClock {
 
   /** Defined from a start with a clock that is behind, until the clock is corrected. */
   get problem(): string | undefined {
-    return this.#isBehind(this.#wallMs()) ? this.#problem : undefined;
+    const isStillBehind = isBehind(this.#wallMs(), this.#latestMs);
+    if (!isStillBehind || this.#start === undefined) return undefined;
+
+    const { nowMs, latestMs } = this.#start;
+    if (!isBehind(nowMs, latestMs)) return undefined;
+    return (
+      `the clock showed ${toIso(nowMs)} at the start, but counts were already saved at ${toIso(latestMs)}; the ` +
+      "counts are kept, but windows, blocks and overrides expire by this clock; if it is wrong, correct it"
+    );
   }
 
-  /** Call it before the first row is loaded. Returns a description of the stop if it was suspiciously long. */
-  beginLoad({ savedMs, latestMs }: SaveTimes): string | undefined {
+  /** Call it before the first row is loaded. Returns the time for which the service seems to have been down. */
+  beginLoad(times: SaveTimes): Downtime {
     const nowMs = this.#wallMs();
-    this.#latestMs = latestMs;
+    const { loadMs, stoppedMs } = interpretRestart(times, nowMs);
 
-    const wasSetBack = nowMs < savedMs - MAX_SKEW_MS;
-    const wasCorrected = this.#isBehind(savedMs) && !this.#isBehind(nowMs);
-    const loadMs = wasSetBack || wasCorrected ? savedMs : nowMs;
-    this.#shiftUs = 1_000 * (loadMs - nowMs);
+    this.#start = { nowMs, latestMs: times.latestMs };
+    this.#latestMs = times.latestMs;
+    this.#shiftUs = toUs(loadMs - nowMs);
 
     // The last run had seen the clock step back. The new store must know that too, to recognise a correction.
-    if (this.#isBehind(loadMs)) this.#steppedUs = 1_000 * (loadMs - latestMs);
-
-    if (this.#isBehind(nowMs)) {
-      this.#problem =
-        `the clock showed ${toIso(nowMs)} at the start, but counts were already saved at ${toIso(latestMs)}; the ` +
-        "counts are kept, but windows, blocks and overrides expire by this clock; if it is wrong, correct it";
-    }
-
-    const stoppedMs = wasCorrected ? latestMs : savedMs;
-    if (nowMs - stoppedMs <= LONG_STOP_MS) return undefined;
-    return `the counts were saved at ${toIso(stoppedMs)}, and the clock shows ${toIso(nowMs)}`;
+    if (isBehind(loadMs, times.latestMs)) this.#steppedUs = toUs(loadMs - times.latestMs);
+    return { fromMs: stoppedMs, toMs: nowMs };
   }
 
   /** Steps to the present. */
@@ -85,12 +88,31 @@ export class CountsClock {
     return { savedMs, latestMs: this.#latestMs };
   }
 
-  /** Whether a time is clearly before the latest save. */
-  #isBehind(ms: number): boolean {
-    return ms < this.#latestMs - MAX_SKEW_MS;
-  }
-
   #wallMs(): number {
     return Math.floor(this.#wall.now() / 1_000);
   }
+}
+
+/** Returns the time at which to load the counts, and the time at which the last run has ended. */
+function interpretRestart(
+  { savedMs, latestMs }: SaveTimes,
+  nowMs: number,
+): { loadMs: number; stoppedMs: number } {
+  // The clock was set back while the service was down: it saved at 12:00, and now it is 9:00.
+  if (isBehind(nowMs, savedMs)) return { loadMs: savedMs, stoppedMs: savedMs };
+
+  // The clock was set back in the last run, and corrected since: it saved at 12:00, then at 9:00, and now it is 12:05.
+  const wasCorrected = isBehind(savedMs, latestMs) && !isBehind(nowMs, latestMs);
+  if (wasCorrected) return { loadMs: savedMs, stoppedMs: latestMs };
+
+  // The clock has simply run on.
+  return { loadMs: nowMs, stoppedMs: savedMs };
+}
+
+function isBehind(ms: number, referenceMs: number): boolean {
+  return ms < referenceMs - MAX_SKEW_MS;
+}
+
+function toUs(ms: number): number {
+  return 1_000 * ms;
 }

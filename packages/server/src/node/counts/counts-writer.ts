@@ -2,16 +2,29 @@
 // these rows take more room than all keys would, a snapshot of all is appended, and the rows before it are deleted.
 
 import type { SavedLines, SavedStore } from "tidegate/internal/service";
-import { type AppenderOptions, PageAppender, type Pages } from "./page-appender.ts";
+import { type AppenderOptions, PageAppender, type Pages, type Slice } from "./page-appender.ts";
 import { GOSSIP } from "./read-counts.ts";
 
 /** Half of the second that a crash may lose. The other half is for the write. */
 export const SAVE_EVERY_MS = 500;
+/** A snapshot gives way to the changes after this time. */
+const SNAPSHOT_TURN_MS = SAVE_EVERY_MS / 2;
 /** If unsaved changes may be this old, saving is urgent, and its slices of time get longer by this factor. */
 const LATE_MS = 700;
 const LATE_FACTOR = 6;
 /** Spares small stores a snapshot every few seconds. */
 const MIN_GROWTH_BYTES = 8 * 2 ** 20;
+
+interface Snapshot {
+  /** The generation of the database. It rises when the file is deleted or replaced, and all rows are gone. */
+  readonly generation: number;
+  /** The rows up to this id are older than the snapshot. */
+  readonly afterId: number;
+  /** The pages that remain to be written. */
+  readonly pages: Pages;
+  bytes: number;
+  isComplete: boolean;
+}
 
 export class CountsWriter {
   /** Only if the node gossips. Those counts are not in the store. */
@@ -19,14 +32,10 @@ export class CountsWriter {
   readonly #store: SavedStore;
   readonly #options: AppenderOptions;
   readonly #appender: PageAppender;
-  /** The remaining pages of the changes and of the snapshot that are being written. They outlast a failed write. */
-  #changes: Pages | undefined;
-  #snapshot: Pages | undefined;
-  /** The snapshot that began last: the generation of its database, the id of the row before it, and its size so far. */
-  #lastSnapshot: { readonly generation?: number; readonly afterId: number; bytes: number } = {
-    afterId: 0,
-    bytes: 0,
-  };
+  /** The remaining pages of the changes, if a write has failed midway. */
+  #unfinishedChanges: Pages | undefined;
+  /** The snapshot that began last. */
+  #snapshot: Snapshot | undefined;
   /** The size of the changes since that snapshot began. */
   #changedBytes = 0;
   /** All changes before this time are saved. */
@@ -36,11 +45,6 @@ export class CountsWriter {
     this.#store = store;
     this.#options = options;
     this.#appender = new PageAppender(options);
-  }
-
-  /** True at the start, and after the file was deleted or replaced. Either needs a snapshot. */
-  get #isDatabaseNew(): boolean {
-    return this.#lastSnapshot.generation !== this.#options.database.generation;
   }
 
   /** Continues after the last row that was loaded. Unreadable rows behind it must not override the new ones. */
@@ -55,62 +59,80 @@ export class CountsWriter {
 
   /** Saves the changes so far, and a snapshot if one is due. Calls must not overlap. */
   async write(): Promise<void> {
-    const { timers } = this.#options;
-
     // If the last write has failed, repeat it before making new pages. Those would pile up while the disk is full.
     if (this.#appender.hasUnwritten) await this.#appender.flush();
 
     // A snapshot may take many seconds. The changes take turns with it, so a crash still loses only the last second.
+    let snapshot: Snapshot;
     do {
-      this.#beginSnapshotIfDue();
+      snapshot = this.#beginSnapshotIfDue();
       await this.#writeChanges();
-
-      const endMs = timers.now() + SAVE_EVERY_MS / 2;
-      while (this.#snapshot && timers.now() < endMs) await this.#writeSnapshotSlice(this.#snapshot);
-    } while (this.#snapshot || this.#isDatabaseNew);
+      await this.#continueSnapshot(snapshot);
+    } while (!snapshot.isComplete || this.#isLost(snapshot));
   }
 
-  #beginSnapshotIfDue(): void {
-    const { generation } = this.#options.database;
-    const hasDoubled = this.#changedBytes > this.#lastSnapshot.bytes + MIN_GROWTH_BYTES;
-    const isDue = hasDoubled || this.#store.needsSnapshot || this.#gossip?.needsSnapshot;
+  /** Returns the latest snapshot, which is usually an old and complete one. */
+  #beginSnapshotIfDue(): Snapshot {
+    const last = this.#snapshot;
+    if (last !== undefined && !this.#isLost(last) && !this.#isOutdated(last)) return last;
 
-    // A new database lacks the first pages of a running snapshot, so that one starts again.
-    const mustBegin = this.#isDatabaseNew || (isDue && this.#snapshot === undefined);
-    if (!mustBegin) return;
-
-    this.#snapshot = this.#pages("snapshot");
-    this.#lastSnapshot = { generation, afterId: this.#appender.lastId, bytes: 0 };
     this.#changedBytes = 0;
+    this.#snapshot = {
+      generation: this.#options.database.generation,
+      afterId: this.#appender.lastId,
+      pages: this.#pages("snapshot"),
+      bytes: 0,
+      isComplete: false,
+    };
+    return this.#snapshot;
+  }
+
+  /** Whether the database was deleted or replaced since the snapshot began. */
+  #isLost({ generation }: Snapshot): boolean {
+    return generation !== this.#options.database.generation;
+  }
+
+  #isOutdated({ isComplete, bytes }: Snapshot): boolean {
+    if (!isComplete) return false;
+
+    const hasDoubled = this.#changedBytes > bytes + MIN_GROWTH_BYTES;
+    return hasDoubled || this.#store.needsSnapshot || this.#gossip?.needsSnapshot === true;
   }
 
   async #writeChanges(): Promise<void> {
     const { timers } = this.#options;
     const startMs = timers.now();
-    this.#changes ??= this.#pages("changes");
+    const pages = this.#unfinishedChanges ?? this.#pages("changes");
 
-    while (this.#changes) {
-      const factor = timers.now() - this.#savedMs < LATE_MS ? 1 : LATE_FACTOR;
-      const { isDone, bytes } = this.#appender.addSlice(this.#changes, factor);
-      this.#changedBytes += bytes;
-      if (isDone) this.#changes = undefined;
+    let slice: Slice;
+    do {
+      const isLate = timers.now() - this.#savedMs >= LATE_MS;
+      slice = this.#appender.addSlice(pages, isLate ? LATE_FACTOR : 1);
+      this.#changedBytes += slice.bytes;
+      this.#unfinishedChanges = slice.isDone ? undefined : pages;
       await this.#appender.flush();
-    }
+    } while (!slice.isDone);
 
     this.#savedMs = startMs;
   }
 
-  async #writeSnapshotSlice(snapshot: Pages): Promise<void> {
-    const { isDone, bytes } = this.#appender.addSlice(snapshot);
-    this.#lastSnapshot.bytes += bytes;
+  /** Writes the snapshot for one turn, or until it is complete. */
+  async #continueSnapshot(snapshot: Snapshot): Promise<void> {
+    const { timers } = this.#options;
+    const endMs = timers.now() + SNAPSHOT_TURN_MS;
 
-    if (isDone) {
-      // A snapshot leaves some changed keys to the changes. Save those before the older rows are deleted.
-      await this.#writeChanges();
-      this.#appender.add(["DELETE FROM counts WHERE id <= ?", this.#lastSnapshot.afterId]);
-      this.#snapshot = undefined;
+    while (!snapshot.isComplete && timers.now() < endMs) {
+      const { isDone, bytes } = this.#appender.addSlice(snapshot.pages);
+      snapshot.bytes += bytes;
+
+      if (isDone) {
+        // A snapshot leaves some changed keys to the changes. Save those before the older rows are deleted.
+        await this.#writeChanges();
+        this.#appender.add(["DELETE FROM counts WHERE id <= ?", snapshot.afterId]);
+        snapshot.isComplete = true;
+      }
+      await this.#appender.flush();
     }
-    await this.#appender.flush();
   }
 
   *#pages(kind: "snapshot" | "changes"): Pages {

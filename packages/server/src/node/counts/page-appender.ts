@@ -1,5 +1,8 @@
 // Appends pages to the table of counts. Making a page blocks requests, so pages are made in short slices of time, and
 // the event loop runs while each slice is written.
+//
+// There is at most one slice in each tick of the event loop. Under overload the ticks get long, and slices of a fixed
+// length would fall behind. So each write measures a tick, and the next slice may take a share of that time.
 
 import { createPause, nextTick, type Timers } from "tidegate-control/base";
 import { type Database, type Statement, setMeta } from "../database/database.ts";
@@ -8,8 +11,15 @@ import type { CountsClock } from "./counts-clock.ts";
 /** Each page is the text of one row, with the counts of many keys. */
 export type Pages = Generator<string, void>;
 
-/** The usual length of a slice. Under overload it grows with the ticks, or saves would fall behind. */
-const SLICE_MS = 3;
+/** The pages that were made in one slice of time. */
+export interface Slice {
+  /** Whether no pages remain. */
+  readonly isDone: boolean;
+  readonly bytes: number;
+}
+
+/** The shortest slice. */
+const MIN_SLICE_MS = 3;
 /** Counts are synced and moved from the log into the main file this often. */
 const SYNC_EVERY_MS = 5_000;
 /** An idle service records the time this often, so that its next start can notice a wrong clock. */
@@ -28,7 +38,8 @@ export class PageAppender {
   /** These statements stay if a write fails, so the next one repeats them. */
   #unwritten: Statement[] = [];
   readonly #options: AppenderOptions;
-  readonly #pause: () => Promise<number>;
+  /** Waits for one tick, and returns our share of its duration in milliseconds. */
+  readonly #measureShare: () => Promise<number>;
   /** The time that was saved with the last write. */
   #stampedMs = 0;
   /** When the next write must be durable. Infinite while all writes are. */
@@ -38,7 +49,7 @@ export class PageAppender {
 
   constructor(options: AppenderOptions) {
     this.#options = options;
-    this.#pause = createPause(options.timers);
+    this.#measureShare = createPause(options.timers);
   }
 
   /** The id of the last row, including those that are still unwritten. */
@@ -61,11 +72,11 @@ export class PageAppender {
 
   /**
    * Adds pages to the next flush() for one slice of time, and at least one.
-   * @param factor lengthens the slice while the event loop is busy.
+   * @param shares how many shares of a tick the slice may take; more than one for urgent pages.
    */
-  addSlice(pages: Pages, factor = 1): { isDone: boolean; bytes: number } {
+  addSlice(pages: Pages, shares = 1): Slice {
     const { timers } = this.#options;
-    const endMs = timers.now() + Math.max(SLICE_MS, factor * this.#shareMs);
+    const endMs = timers.now() + Math.max(MIN_SLICE_MS, shares * this.#shareMs);
 
     let bytes = 0;
     do {
@@ -103,12 +114,12 @@ export class PageAppender {
   }
 
   /**
-   * Waits for a write. Meanwhile, the pause measures one tick of the event loop, without the wait for the disk. We
-   * resume only at the end of a tick, or the next pause would measure just a part of one.
+   * Waits for a write. Meanwhile, we measure one tick of the event loop, without the wait for the disk. We
+   * resume only at the end of a tick, or the next measurement would cover just a part of one.
    */
   async #measureTickDuring(write: Promise<void>): Promise<void> {
     const { timers } = this.#options;
-    const [shareMs] = await Promise.all([this.#pause(), write.then(() => nextTick(timers))]);
+    const [shareMs] = await Promise.all([this.#measureShare(), write.then(() => nextTick(timers))]);
     this.#shareMs = shareMs;
   }
 }

@@ -6,7 +6,7 @@
 import type { Clock } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
 import { type SavedLines, SavedStore } from "tidegate/internal/service";
-import { type Logger, type Timers, withoutOverlap } from "tidegate-control/base";
+import { type Logger, type Timers, toIso, withoutOverlap } from "tidegate-control/base";
 import { type Database, remedyFor } from "../database/database.ts";
 import { CountsClock, type SaveTimes } from "./counts-clock.ts";
 import { CountsWriter, SAVE_EVERY_MS } from "./counts-writer.ts";
@@ -29,6 +29,8 @@ interface CountsWatcher {
 
 /** Damage or a wrong clock is shown as a problem for this long. */
 const DAMAGE_SHOWN_MS = 3_600_000;
+/** If the service seems to have been down for longer, the clock may be ahead. */
+const LONG_STOP_MS = 86_400_000;
 
 export class SavedCounts {
   readonly store: SavedStore;
@@ -36,7 +38,7 @@ export class SavedCounts {
   readonly #options: CountsOptions;
   readonly #writer: CountsWriter;
   /** The first damage that the load has found. */
-  #fault: string | undefined;
+  #damage: string | undefined;
   /** The saved lines of gossip, until it opens. */
   #gossipLines: string[] = [];
   /** Undefined before start(). */
@@ -53,36 +55,42 @@ export class SavedCounts {
 
   /** Why the loaded counts are incomplete; undefined if there is no sign of that. */
   get loss(): string | undefined {
-    return this.#fault === undefined ? this.#options.database.loss : "the database is damaged";
+    return this.#damage === undefined ? this.#options.database.loss : "the database is damaged";
   }
 
-  /** Loads all that can be read. No fault of the disk makes it fail. */
+  /** Loads all that can be read. No error of the disk makes it fail. */
   async load(): Promise<void> {
     const { database, logger } = this.#options;
-    await this.#compareClock();
+    await this.#beginLoad();
 
     const reader = this.store.reader();
-    const { lastId, fault } = await readCounts(database, (page) => {
+    const { lastId, fault: damage } = await readCounts(database, (page) => {
       if (page.startsWith(GOSSIP)) this.#gossipLines.push(page.slice(GOSSIP.length));
       else reader.read(page);
     });
 
-    this.#writer.continueAfter(lastId, fault !== undefined);
-    this.#fault = fault;
-    if (fault !== undefined) await database.copy(".damaged").catch(() => undefined);
+    this.#writer.continueAfter(lastId, damage !== undefined);
+    this.#damage = damage;
+    if (damage !== undefined) await database.copy(".damaged").catch(() => undefined);
 
     // Gossip parses its lines only later, so its number of keys is unknown here.
     const keys = this.#gossipLines.length > 0 ? undefined : this.store.size;
     if (lastId > 0) logger.info({ file: database.path, keys }, "loaded the counts");
   }
 
-  /** Makes a backup after a long stop. The clock may be wrong, and the next snapshot drops all expired counts. */
-  async #compareClock(): Promise<void> {
+  /**
+   * Sets the clock for the load. After a long stop, it also makes a backup: the clock may be wrong, and the next
+   * snapshot drops all expired counts.
+   */
+  async #beginLoad(): Promise<void> {
     const { database, logger } = this.#options;
     const times = await database.readMeta<SaveTimes>("times").catch(() => undefined);
-    const longStop = times ? this.clock.beginLoad(times) : undefined;
-    if (longStop === undefined) return;
+    if (!times) return;
 
+    const { fromMs, toMs } = this.clock.beginLoad(times);
+    if (toMs - fromMs <= LONG_STOP_MS) return;
+
+    const longStop = `the counts were saved at ${toIso(fromMs)}, and the clock shows ${toIso(toMs)}`;
     const remedy = await database.copy(".backup").then(
       (backup) => `stop the service, correct the clock, and copy ${backup} to ${database.path}`,
       (error) =>
@@ -130,14 +138,16 @@ export class SavedCounts {
   async close(): Promise<void> {
     if (this.#running === undefined) return;
 
-    // The first call may only join a save that began before the last request. The second may only finish a failed one.
+    // Join the save in flight, which may have begun before the last request.
     await this.save();
+    // If that has failed midway, the next save only finishes its pages.
     await this.save();
+    // So only this one is sure to include the last request.
     await this.save();
     this.#running.stopTimer();
   }
 
-  #report(failure?: unknown): void {
+  #report(saveError?: unknown): void {
     if (this.#running === undefined) return;
 
     const { timers, database } = this.#options;
@@ -145,15 +155,15 @@ export class SavedCounts {
     const isRecent = timers.now() - startMs < DAMAGE_SHOWN_MS;
 
     const problems: string[] = [];
-    if (failure !== undefined) {
+    if (saveError !== undefined) {
       problems.push(
-        `the counts cannot be saved in ${database.path} (${messageOf(failure)}), so a restart would lose them; ` +
-          `${remedyFor(failure)}, or set data.counts to false`,
+        `the counts cannot be saved in ${database.path} (${messageOf(saveError)}), so a restart would lose them; ` +
+          `${remedyFor(saveError)}, or set data.counts to false`,
       );
     }
-    if (isRecent && this.#fault) {
+    if (isRecent && this.#damage) {
       problems.push(
-        `some counts may be lost, because ${database.path} is damaged (${this.#fault}); the rest was loaded, and a ` +
+        `some counts may be lost, because ${database.path} is damaged (${this.#damage}); the rest was loaded, and a ` +
           "copy of the file was kept with the suffix .damaged",
       );
     }
