@@ -4,14 +4,22 @@
 // reopens it and creates the tables. If the file is then deleted, replaced or damaged, we continue with an empty one
 // and raise `generation`. That tells the users of the database to write everything again from memory.
 
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
-import { DatabaseSync } from "node:sqlite";
-import { pathToFileURL } from "node:url";
-import { crc32 } from "node:zlib";
-import { type LockedFile, lockNew, sqliteCodeOf, tryLock } from "./database-files.ts";
+import type { DatabaseSync } from "node:sqlite";
+import { type LockedFile, lockNew, tryLock } from "./database-files.ts";
 import { pathsIn } from "./database-paths.ts";
 import { FileWatch } from "./file-watch.ts";
+import {
+  createPrivateFile,
+  FORMAT,
+  isDamage,
+  openFile,
+  openToRead,
+  readPragma,
+  removeLog,
+  setUpForWriting,
+} from "./sqlite-file.ts";
 
 export type Statement = readonly [sql: string, ...parameters: (string | number)[]];
 
@@ -26,27 +34,10 @@ export interface Inspection {
   readonly loss: string | undefined;
 }
 
-const FORMAT = 1;
-
-/** close() deletes the row "open". So a file that has it was left by a crash, or copied from a running service. */
-const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journal_size_limit = 16777216;
-  PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 500;
-  BEGIN;
-  CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value TEXT);
-  CREATE TABLE IF NOT EXISTS counts (id INTEGER PRIMARY KEY, checksum INTEGER, page TEXT);
-  CREATE TABLE IF NOT EXISTS changes (id INTEGER PRIMARY KEY, page TEXT);
-  CREATE TABLE IF NOT EXISTS history (name TEXT PRIMARY KEY, step TEXT);
-  REPLACE INTO meta VALUES ('open', '');
-  PRAGMA user_version = ${FORMAT};
-  COMMIT`;
-
-const BUSY_TIMEOUT_MS = 1_000;
-const SQLITE_READONLY = 8;
-const SQLITE_IOERR = 10;
-const SQLITE_CORRUPT = 11;
-const SQLITE_CANTOPEN = 14;
-const DISK_ERRORS = [SQLITE_READONLY, SQLITE_IOERR, SQLITE_CANTOPEN];
-
+/**
+ * The first read leads from "closed" to "reading", and the first write from either to "writing". Only close(), a failed
+ * setup and a new start lead back to "closed".
+ */
 type ConnectionState =
   | { readonly mode: "closed" }
   | { readonly mode: "reading"; readonly sqlite: DatabaseSync }
@@ -61,6 +52,7 @@ interface Writing {
 export class DatabaseConnection {
   #file: LockedFile;
   #state: ConnectionState = { mode: "closed" };
+  /** Without tables, every read is empty. inspect() finds them, or the first write creates them. */
   #hasTables = false;
   #generation = 0;
 
@@ -87,9 +79,9 @@ export class DatabaseConnection {
 
     // A backup has no write-ahead log. If one lies beside it, a crash has left it, and it would damage the backup.
     const usesLog = isInUse || FileWatch.usesLog(path);
-    if (!usesLog) this.#removeLog();
+    if (!usesLog) removeLog(this.path);
 
-    const sqlite = this.#connectToRead();
+    const sqlite = this.#connect(openToRead);
     const format = Number(readPragma(sqlite, "user_version"));
     if (format > FORMAT) throw new Error("a newer version of Tidegate wrote it");
 
@@ -111,7 +103,7 @@ export class DatabaseConnection {
     if (!this.#hasTables) return [];
 
     try {
-      const statement = this.#connectToRead().prepare(sql);
+      const statement = this.#connect(openToRead).prepare(sql);
       return statement.all(...parameters);
     } catch (error) {
       // The history reads before it writes, so no write would find this damage.
@@ -126,20 +118,12 @@ export class DatabaseConnection {
     if (statements.length === 0) return;
 
     try {
-      const { sqlite, watch } = this.#connectToWrite();
-      sqlite.exec(`PRAGMA synchronous = ${isDurable ? "FULL" : "NORMAL"}; BEGIN IMMEDIATE`);
-      for (const [sql, ...parameters] of statements) {
-        sqlite.prepare(sql).run(...parameters);
-      }
-      if (isDurable) sqlite.exec(watch.nextMark());
-      sqlite.exec("COMMIT");
+      commit(this.#connectToWrite(), statements, { isDurable });
 
       // Other services read only the main file, and the write-ahead log may get lost.
-      if (isDurable) this.#attempt("PRAGMA wal_checkpoint");
+      if (isDurable) this.#execIgnoringErrors("PRAGMA wal_checkpoint");
     } catch (error) {
-      this.#attempt("ROLLBACK");
-      if (isDamage(error)) this.#startAnew(".damaged");
-      if (this.#state.mode !== "writing") this.#disconnect();
+      this.#recoverFromFailedWrite(error);
       throw error;
     }
 
@@ -154,20 +138,24 @@ export class DatabaseConnection {
     this.write(deletes, { isDurable: true });
 
     // Free pages and the write-ahead log still contain the deleted keys.
-    this.#connect().exec("PRAGMA secure_delete = ON; VACUUM; PRAGMA wal_checkpoint(TRUNCATE)");
+    this.#connect(openFile).exec(
+      "PRAGMA secure_delete = ON; VACUUM; PRAGMA wal_checkpoint(TRUNCATE)",
+    );
   }
 
   /** Returns the path of the copy. */
   copy(suffix: string): string {
     const target = this.path + suffix;
     createPrivateFile(target);
-    this.#connect().prepare("VACUUM INTO ?").run(target);
+    this.#connect(openFile).prepare("VACUUM INTO ?").run(target);
     return target;
   }
 
   close({ deletesFile }: { deletesFile: boolean }): void {
     if (this.#state.mode === "writing") {
-      this.#attempt("DELETE FROM meta WHERE name = 'open'; PRAGMA journal_mode = DELETE");
+      this.#execIgnoringErrors(
+        "DELETE FROM meta WHERE name = 'open'; PRAGMA journal_mode = DELETE",
+      );
     }
     this.#disconnect();
 
@@ -176,35 +164,10 @@ export class DatabaseConnection {
     lock?.close();
   }
 
-  /** Returns the present connection, or opens one. `location` may be a URI of the file, with options. */
-  #connect(location = this.path): DatabaseSync {
-    if (this.#state.mode !== "closed") return this.#state.sqlite;
-
-    if (!existsSync(this.path)) createPrivateFile(this.path);
-    const sqlite = new DatabaseSync(location, { timeout: BUSY_TIMEOUT_MS });
-    this.#state = { mode: "reading", sqlite };
-
-    // SQLite has no checksums of its own.
-    sqlite.function("crc32", (text) => crc32(String(text)));
-    return sqlite;
-  }
-
-  #connectToRead(): DatabaseSync {
-    if (this.#state.mode !== "closed") return this.#state.sqlite;
-
-    try {
-      // SQLite opens the file only for its first statement.
-      this.#connect().exec("PRAGMA user_version");
-    } catch (error) {
-      this.#disconnect();
-      if (!DISK_ERRORS.includes(sqliteCodeOf(error))) throw error;
-
-      // On a full or read-only disk, SQLite cannot create the index of its log. These options keep it in memory.
-      const option = existsSync(`${this.path}-wal`) ? "vfs=unix-none" : "immutable=1";
-      const location = `${pathToFileURL(this.path)}?mode=ro&${option}`;
-      this.#connect(location).exec("PRAGMA locking_mode = EXCLUSIVE");
-    }
-    return this.#connect();
+  /** Returns the present connection, or makes one with `open`. */
+  #connect(open: (path: string) => DatabaseSync): DatabaseSync {
+    if (this.#state.mode === "closed") this.#state = { mode: "reading", sqlite: open(this.path) };
+    return this.#state.sqlite;
   }
 
   #connectToWrite(): Writing {
@@ -214,8 +177,8 @@ export class DatabaseConnection {
     this.#disconnect();
     if (this.#file.lock === undefined || !existsSync(`${this.path}-lock`)) this.#relock();
 
-    const sqlite = this.#connect();
-    sqlite.exec(SETUP);
+    const sqlite = this.#connect(openFile);
+    setUpForWriting(sqlite);
     const watch = new FileWatch(this.path, Number(readPragma(sqlite, "application_id")));
     this.#hasTables = true;
     this.#state = { mode: "writing", sqlite, watch };
@@ -227,6 +190,14 @@ export class DatabaseConnection {
     if (state.mode !== "closed") state.sqlite.close();
     if (state.mode === "writing") state.watch.close();
     this.#state = { mode: "closed" };
+  }
+
+  #recoverFromFailedWrite(error: unknown): void {
+    this.#execIgnoringErrors("ROLLBACK");
+    if (isDamage(error)) this.#startAnew(".damaged");
+
+    // If the setup has failed, the next call begins with a new connection.
+    if (this.#state.mode !== "writing") this.#disconnect();
   }
 
   #startAnewIfReplaced(): void {
@@ -248,7 +219,7 @@ export class DatabaseConnection {
 
     this.#relock();
     if (existsSync(this.path)) renameSync(this.path, this.path + suffix);
-    this.#removeLog();
+    removeLog(this.path);
   }
 
   /** Locks our path again. If another service has taken it, we move to a new database. */
@@ -259,12 +230,7 @@ export class DatabaseConnection {
     if (this.path !== path) this.#generation += 1;
   }
 
-  #removeLog(): void {
-    rmSync(`${this.path}-wal`, { force: true });
-    rmSync(`${this.path}-shm`, { force: true });
-  }
-
-  #attempt(sql: string): void {
+  #execIgnoringErrors(sql: string): void {
     try {
       if (this.#state.mode !== "closed") this.#state.sqlite.exec(sql);
     } catch {
@@ -273,15 +239,15 @@ export class DatabaseConnection {
   }
 }
 
-function readPragma(sqlite: DatabaseSync, name: string): unknown {
-  const row = sqlite.prepare(`PRAGMA ${name}`).get();
-  return Object.values(row ?? {})[0];
-}
-
-function createPrivateFile(path: string): void {
-  writeFileSync(path, "", { mode: 0o600 });
-}
-
-function isDamage(error: unknown): boolean {
-  return sqliteCodeOf(error) === SQLITE_CORRUPT;
+function commit(
+  { sqlite, watch }: Writing,
+  statements: readonly Statement[],
+  { isDurable }: { isDurable: boolean },
+): void {
+  sqlite.exec(`PRAGMA synchronous = ${isDurable ? "FULL" : "NORMAL"}; BEGIN IMMEDIATE`);
+  for (const [sql, ...parameters] of statements) {
+    sqlite.prepare(sql).run(...parameters);
+  }
+  if (isDurable) sqlite.exec(watch.nextMark());
+  sqlite.exec("COMMIT");
 }
