@@ -1,0 +1,70 @@
+// Opens the HTTP transport over which a service gossips with its peers, and connects it to the service's budget of
+// connections, its counters and its log.
+
+import type { TidegateError } from "tidegate";
+import { type HttpTransport, httpTransport, type PeerTls } from "tidegate/gossip";
+import { formatPeerAddress } from "tidegate/internal/options";
+import type { GossipCounts } from "tidegate-control";
+import { readPemFiles } from "../../config/pem-files.ts";
+import { RANK } from "../../net/connection.ts";
+import { watchHttp } from "../../net/http/http-connection.ts";
+import { ListenError } from "../../net/listen-error.ts";
+import type { Infrastructure } from "../../telemetry/infrastructure.ts";
+import type { PeersLog } from "./peers-log.ts";
+import type { PeersSettings } from "./peers-settings.ts";
+
+export type Peers = NonNullable<PeersSettings["peers"]>;
+
+/** @throws ListenError if the port is not available. */
+export async function openTransport(
+  { host, port, members, dns, advertise, tls: pemFiles }: Peers & { readonly host: string },
+  { budget, timers }: Infrastructure,
+  counters: GossipCounts,
+  log: PeersLog,
+): Promise<HttpTransport> {
+  const tls = pemFiles.cert === undefined ? undefined : (readPemFiles(pemFiles) as PeerTls);
+
+  try {
+    return await httpTransport({
+      listen: formatPeerAddress({ host, port }),
+      // The configuration has exactly one of the two.
+      members: members ?? { dns: dns! },
+      advertise,
+      tls,
+      internal: {
+        timer: timers,
+        connections: {
+          // With TLS, only peers complete the handshake.
+          watch: (server, extraBytes) =>
+            watchHttp(server, budget, {
+              needsNoToken: () => tls !== undefined,
+              extraBytes,
+              keepsConnections: true,
+            }),
+          trust: (socket) => budget.trust(socket, RANK.named),
+        },
+        telemetry: {
+          lost: (reason, peer) => {
+            counters.lost[reason] += 1;
+            if (reason === "unlisted") log.unlistedBy(peer);
+          },
+          rejected: (reason, bytes, peer) =>
+            counters.gossiped({ direction: "rejected", bytes, reason }, peer),
+          resolved: log.resolved,
+        },
+      },
+    });
+  } catch (error) {
+    const { field, cause } = error as TidegateError;
+    if (field !== "listen") throw error;
+
+    const listener = {
+      name: "peers",
+      host,
+      port,
+      setting: "peers.port",
+      hostSetting: "peers.host",
+    };
+    throw new ListenError(listener, cause);
+  }
+}
