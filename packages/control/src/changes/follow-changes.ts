@@ -24,8 +24,8 @@ export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | 
   readonly file?: SharedLogOptions["file"];
   /** The log from that file. */
   readonly saved?: ChangeLog | undefined;
-  /** Receives new changes once they are in force. */
-  readonly applied: (changes: readonly Change[]) => void;
+  /** Receives new changes once they are in force, with the policies that reflect them. */
+  readonly applied: (changes: readonly Change[], policies: LivePolicies) => void;
 }
 
 /** The node has no policies at first. Set them, and then call `changes.follow()`. */
@@ -45,7 +45,7 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
     reportUnknown(problems, added);
     applyGrants(options, log, affected);
     await policies.apply(affected);
-    options.applied(added.filter(isKnown));
+    options.applied(added.filter(isKnown), policies);
   }
   const hasOutage = () => options.readiness?.hasOutage() === true;
   const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, log);

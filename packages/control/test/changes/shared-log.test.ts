@@ -8,7 +8,7 @@ import { startRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { type TestContext, test } from "vitest";
-import { showChange } from "../../../server/src/node/changes/edits.ts";
+import { showChange } from "../../../server/src/node/changes/past-changes.ts";
 import { SavedChanges } from "../../../server/src/node/changes/saved-changes.ts";
 import { throughPeers } from "../../../server/src/node/cluster/through-peers.ts";
 import { Database } from "../../../server/src/node/database/database.ts";

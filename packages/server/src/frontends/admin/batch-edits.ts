@@ -24,7 +24,8 @@ import {
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { override } from "tidegate-schema";
-import { type Authorship, type Edit, subjectOf } from "../../node/changes/edits.ts";
+import { subjectOf } from "../../node/changes/change-errors.ts";
+import type { Authorship, Edit } from "../../node/changes/edits.ts";
 import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import type { BatchResult } from "../../node/resources.ts";
 import { readBody } from "./request-bodies.ts";

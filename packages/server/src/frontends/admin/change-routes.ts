@@ -4,7 +4,7 @@ import { requestError } from "tidegate/internal/options";
 import type { Change } from "tidegate-control";
 import { inSlices, toMs } from "tidegate-control/base";
 import { readQuery } from "../../net/http/read-json.ts";
-import { buildUndoEdit, findChange, showChange } from "../../node/changes/edits.ts";
+import { buildUndoEdit, findChange, showChange } from "../../node/changes/past-changes.ts";
 import { pageOfChanges } from "../../node/reports/pages.ts";
 import type { ChangeEntry, ChangeList } from "../../node/resources.ts";
 import { type AdminCall, requirePermission } from "./admin-call.ts";

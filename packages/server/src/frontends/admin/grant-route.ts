@@ -12,7 +12,8 @@ import {
 } from "tidegate/internal/service";
 import type { Change } from "tidegate-control";
 import { drawBytes } from "tidegate-control/base";
-import { showChange, toChanges } from "../../node/changes/edits.ts";
+import { toChanges } from "../../node/changes/edits.ts";
+import { showChange } from "../../node/changes/past-changes.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
 import { findPolicy, sharedNowMs } from "./admin-call.ts";

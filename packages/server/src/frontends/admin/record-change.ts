@@ -4,14 +4,10 @@
 import type { Change, ChangeLog, ChangeTarget } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import {
-  type Authorship,
-  type Edit,
-  nothingToRemove,
-  showChange,
-  toChanges,
-} from "../../node/changes/edits.ts";
+import { nothingToRemove } from "../../node/changes/change-errors.ts";
+import { type Authorship, type Edit, toChanges } from "../../node/changes/edits.ts";
 import { warnOfChange } from "../../node/changes/fresh-counts.ts";
+import { showChange } from "../../node/changes/past-changes.ts";
 import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
 import { type AdminCall, sharedNowMs } from "./admin-call.ts";

@@ -1,5 +1,7 @@
 // Finds the caveat of a new change: a reason why it does less than its author may expect. The caveat continues the
 // summary of the change, as in "blocked, but only for this exact key".
+//
+// A change gets at most one caveat. Each function tests them from the most to the least important.
 
 import { canonicalKey } from "tidegate/internal/options";
 import { looksLikePattern } from "tidegate/internal/service";
@@ -87,7 +89,7 @@ function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): s
 
   const live = policies.byName.get(name);
   if (live !== undefined) {
-    const [newUnit] = live.lacks({ limits: next.limits, only: true });
+    const newUnit = findNewUnit(live, next);
     if (newUnit) {
       return `the ${newUnit} is new to this policy, so check that requests name it in their cost`;
     }
@@ -97,6 +99,12 @@ function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): s
   }
 
   return describeUnusedOptions(next, policies.coordinationOf(next));
+}
+
+/** Returns a phrase such as `unit "tokens"`, if the new definition has a unit that the policy lacks so far. */
+function findNewUnit(live: LivePolicy, { limits }: PolicyDefinition): string | undefined {
+  // With `only`, the limits need not replace existing ones, so only their units can be lacking.
+  return live.lacks({ limits, only: true })[0];
 }
 
 /** Returns the id of a limit that an override replaces, and that the new definition lacks. */
@@ -118,10 +126,7 @@ function findKeyCaveat(
   const { kind, policy, key = "" } = target;
 
   const [added] = findAdded(policies, target, value);
-  if (added?.includes("/")) {
-    return `the policy has no ${added}, so this applies only to requests that bring such a limit`;
-  }
-  if (added) return `the policy has no ${added}, so this adds a limit`;
+  if (added) return describeAdded(added);
 
   const keyFormCaveat = findKeyFormCaveat(policies, policy, key, { allowsPatterns: true });
   if (keyFormCaveat !== undefined) return keyFormCaveat;
@@ -131,8 +136,23 @@ function findKeyCaveat(
   }
 
   const live = policies.byName.get(policy);
-  if (live === undefined) return undefined;
+  return live === undefined ? undefined : findPrecedenceCaveat(live, target, value);
+}
 
+/** @param added a phrase such as `limit "burst"`. */
+function describeAdded(added: string): string {
+  const namesRequestLimit = added.includes("/");
+  return namesRequestLimit
+    ? `the policy has no ${added}, so this applies only to requests that bring such a limit`
+    : `the policy has no ${added}, so this adds a limit`;
+}
+
+/** Finds what takes precedence over an override or a plan: another override, or the policy's shadow mode. */
+function findPrecedenceCaveat(
+  live: LivePolicy,
+  { kind, key = "" }: ChangeTarget,
+  value: OverrideDefinition,
+): string | undefined {
   const current = live.overrides.get(key);
   if (kind === "plan" && (current?.blocked || current?.unlimited || current?.only)) {
     return "only after the other override of the key has ended";

@@ -43,16 +43,15 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   const saved = await file?.read();
 
   const batches = new RecentBatches();
-  const { entries } = contextOf(limiter);
-  const follower = followChanges({ ...options, entries, file, saved, applied }, rules);
-  const { policies, changes, problems } = follower;
-
-  /** The follower calls this only for changes that arrive later, never while it is created. */
-  function applied(added: readonly Change[]): void {
+  const applied: FollowerOptions["applied"] = (added, policies) => {
     batches.arrived(added);
     runLocalActions(limiter, policies, added);
     logChanges(logger, added);
-  }
+  };
+
+  const { entries } = contextOf(limiter);
+  const follower = followChanges({ ...options, entries, file, saved, applied }, rules);
+  const { policies, changes, problems } = follower;
 
   try {
     await policies.setFile(configuration, rules);

@@ -1,24 +1,17 @@
 // Turns edits into changes. An edit is an admin's request: a new value for a target, such as a policy or the override
-// of a key. A change is its entry in the shared log, with a revision, the previous value and a summary. This file also
-// finds, shows and undoes changes.
+// of a key. A change is its entry in the shared log, with a revision, the previous value and a summary.
 
-import { isDeepStrictEqual } from "node:util";
-import { formatNumber, show } from "tidegate/internal/options";
+import { formatNumber } from "tidegate/internal/options";
 import type { Grant } from "tidegate/internal/service";
 import {
   type Action,
   type Change,
   type ChangeLog,
-  type ChangeTarget,
-  defineOverride,
   digestOf,
-  type Follower,
   isAction,
-  isKnown,
   isPlanOnly,
   type LivePolicies,
   type OverrideDefinition,
-  optionsOf,
   type PolicyDefinition,
   summarizeEdits,
   summarizeOverride,
@@ -26,8 +19,9 @@ import {
 } from "tidegate-control";
 import { drawBytes, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
-import type { ChangeEntry, Origin } from "../resources.ts";
+import type { Origin } from "../resources.ts";
 import { findAdded, findCaveat } from "./caveats.ts";
+import { conflictWith } from "./change-errors.ts";
 import { requireRoom } from "./log-capacity.ts";
 
 export interface Edit extends Action {
@@ -41,13 +35,14 @@ export interface Edit extends Action {
   readonly summary?: string;
   /** The id of the change that this edit undoes. */
   readonly undoes?: string;
-  /** For an undo: that of the change that it restores, so that a later block in the file stays in force. */
+  /** For an undo: the digest of the restored change. A block that the file has gained since then stays in force. */
   readonly fileDigest?: string | undefined;
 }
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
 
 type Draft = Omit<Change, "revision" | "at">;
+type Basis = { -readonly [Field in "fileDigest" | "adds" | "ids"]?: Change[Field] };
 
 const ID_BYTES = 6;
 
@@ -107,150 +102,44 @@ function draftDefinition(
   const wasSet = current !== undefined;
   rejectConflict(log, edit, { last, isInForce: wasSet });
 
+  // The fallback is the definition that applies without any change.
   const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
   const fallback = replacesDefinition(edit, inFile) ? inFile : null;
 
-  const adds = findAdded(policies, edit, value);
-  const hasLimits = edit.kind === "override" && value !== null && "limits" in value;
   return {
     id,
-    fileDigest: digestOf(inFile),
-    ...(adds.length > 0 && { adds }),
-    ...(hasLimits && { ids: policies.byName.get(edit.policy)?.overrides.ids }),
+    ...recordBasis(edit, inFile, policies),
+    // An undo brings the fileDigest of the change that it restores, which replaces the present one.
     ...fields,
     summary: summarize(edit, fallback, policies) + caveat,
     before: current?.after ?? fallback,
     after: value ?? fallback,
+    // "Set" means by a change at run time, rather than by the file.
     wasSet,
     isSet: value !== null,
     replaces: last?.id,
   };
 }
 
+/** Records what an edit was written against. The file or the policy may change later, and the edit must still fit. */
+function recordBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies): Basis {
+  const { kind, policy, value } = edit;
+  const basis: Basis = { fileDigest: digestOf(inFile) };
+
+  // The limits and units of an override that its policy lacks.
+  const added = findAdded(policies, edit, value);
+  if (added.length > 0) basis.adds = added;
+
+  // The ids of the policy's limits, by which an override finds the limits that it replaces.
+  const hasLimits = kind === "override" && value !== null && "limits" in value;
+  if (hasLimits) basis.ids = policies.byName.get(policy)?.overrides.ids;
+  return basis;
+}
+
 /** A key may have both a plan and another override. An edit replaces the file's definition only if that is its kind. */
 function replacesDefinition({ kind }: Edit, inFile: Change["after"]): boolean {
   if (inFile === null) return false;
   return kind === "policy" || isPlanOnly(inFile as OverrideDefinition) === (kind === "plan");
-}
-
-function describeCaveat(edit: Edit, policies: LivePolicies): string {
-  const caveat = findCaveat(policies, edit, edit.value);
-  return caveat === undefined ? "" : `, but ${caveat}`;
-}
-
-/** Returns the error for the removal of a target that has no change in force. */
-export function nothingToRemove(
-  { control, servesExamples }: { control: Follower; servesExamples?: boolean },
-  target: ChangeTarget,
-  nowMs: number,
-): ProblemError {
-  const { policies, changes } = control;
-
-  let reason: string;
-  if (target.kind === "override" && changes.log.inForce({ ...target, kind: "plan" }, nowMs)) {
-    reason = "is only a plan. To remove that, pass plan: true (--plan on the command line)";
-  } else if (policies.inFile(target.policy, target.key) === null) {
-    reason = "does not exist";
-  } else if (policies.codeOf(target.policy)) {
-    reason = "is from the code; edit the code";
-  } else if (servesExamples) {
-    reason =
-      "is an unchanged example; to replace the examples, write your policies to tidegate.yaml";
-  } else {
-    reason = "is from the configuration file; edit the file";
-  }
-
-  const later =
-    "If an earlier change to it is still on its way to this node, it will be removed when it arrives.";
-  return new ProblemError("not-found", `${subjectOf(target)} ${reason}. ${later}`);
-}
-
-/**
- * Finds a change by its number, such as "4" or "#4", or by its id.
- * @throws ProblemError if there is none, or if both sides of a partition have used the number.
- */
-export function findChange(
-  log: ChangeLog,
-  name: string,
-  mayRead: (policy: string) => boolean,
-): Change {
-  const exact = log.find(name);
-  if (exact !== undefined) return exact;
-
-  // In a URL, "#" arrives as "%23".
-  const number = Number(/^(?:#|%23)?(?<digits>\d+)$/.exec(name)?.groups?.digits);
-  const found = log.changes.filter(
-    (change) => change.revision === number && mayRead(change.policy),
-  );
-  if (found.length === 1) return found[0]!;
-  if (found.length > 1) {
-    const each = found.map(
-      (change) => `${change.id} (${subjectOf(change)}: ${change.summary}, by ${change.author})`,
-    );
-    const detail =
-      `After a partition, ${found.length} changes have the number ${number}. ` +
-      `Pass the id of one: ${each.join(" or ")}.`;
-    throw new ProblemError("conflict", detail);
-  }
-
-  const dropped = log.compactedAt
-    ? ` Changes that ended before ${log.compactedAt} are deleted.`
-    : "";
-  const detail =
-    `Change ${show(name)} does not exist, or you do not have access to it.${dropped} \`tidegate changes --search ` +
-    "TEXT` finds changes by policy, key, author or reason.";
-  throw new ProblemError("not-found", detail);
-}
-
-/** Returns the edit that undoes a change. */
-export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePolicies): Edit {
-  const { id, kind, policy, key, grantId, wasSet, before } = change;
-  if (isAction(kind)) {
-    const detail =
-      kind === "unblock"
-        ? "An unblock cannot be undone. Block the key again."
-        : "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
-    throw new ProblemError("conflict", detail);
-  }
-  if (!isKnown(change)) {
-    throw new ProblemError("conflict", "Only a node with a newer version can undo this change.");
-  }
-
-  const last = log.latest(change)!;
-  if (!canUndo(change, last)) throw conflictWith(last, "Undo that change first.");
-
-  const value = wasSet ? (before as Change["after"]) : null;
-  const edit = { kind, policy, key, grantId, value, revision: log.revision, undoes: id };
-  const earlier = wasSet ? log.find(change.replaces ?? "") : undefined;
-  if (earlier === undefined) return edit;
-
-  // The limits of the policy may have changed since the earlier override was written. Adapt it to their present ids.
-  const followed = earlier.ids && policies.byName.get(policy)?.follow(optionsOf(earlier), earlier);
-  return {
-    ...edit,
-    value: followed ? defineOverride(followed) : value,
-    fileDigest: earlier.fileDigest,
-  };
-}
-
-/** Returns a change as the API shows it. */
-export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, adds, ids, limit, previous, ...shown } = change;
-  const last = log.latest(change) ?? change;
-  // A later change is in force that did not build on this one, so it came from the other side of a partition.
-  const conflict = !isAction(change.kind) && change !== last && !log.isReplaced(change);
-  const undoesRevision = log.find(change.undoes ?? "")?.revision;
-  return { ...shown, undoesRevision, canUndo: canUndo(change, last), conflict };
-}
-
-/** A change can be undone while its result is in force, also after later changes were undone. */
-function canUndo(change: Change, last: Change): boolean {
-  return (
-    !isAction(change.kind) &&
-    isKnown(change) &&
-    change.isSet === last.isSet &&
-    isDeepStrictEqual(change.after, last.after)
-  );
 }
 
 /** Optimistic locking: an edit may replace a change only if its author has seen that change. */
@@ -275,14 +164,9 @@ function rejectConflict(
   }
 }
 
-function conflictWith(last: Change, remedy: string): ProblemError {
-  const { author, at, revision, summary, reason } = last;
-  const detail = `${subjectOf(last)} was changed by ${author} at ${at}, in #${revision}: ${summary} (${reason}).`;
-  return new ProblemError("conflict", `${detail} ${remedy}`);
-}
-
-export function subjectOf({ kind, policy, key }: ChangeTarget): string {
-  return key === undefined ? `The policy ${policy}` : `The ${kind} for ${show(key)} in ${policy}`;
+function describeCaveat(edit: Edit, policies: LivePolicies): string {
+  const caveat = findCaveat(policies, edit, edit.value);
+  return caveat === undefined ? "" : `, but ${caveat}`;
 }
 
 /** @param fallback the definition of the file or the code, which applies again after a removal. */

@@ -1,43 +1,30 @@
 // Explains why a key is allowed or denied: the decision that a request would get now, the limits, override and grants
 // behind it, and the key's recent denials. It only peeks, so it changes no count.
 
-import {
-  type CheckRequest,
-  type Cost,
-  type Decision,
-  isCounted,
-  type KeyStatus,
-  type Limit,
-  type OverrideOptions,
-} from "tidegate";
-import {
-  countedKey,
-  describeLimit,
-  hasTrait,
-  isBlocked,
-  writtenLimits,
-} from "tidegate/internal/options";
-import { contextOf, findRaised, rememberedChoice } from "tidegate/internal/service";
+import type { CheckRequest, Cost, Decision, KeyStatus } from "tidegate";
+import { isBlocked } from "tidegate/internal/options";
+import { rememberedChoice } from "tidegate/internal/service";
 import { findMisfit } from "tidegate-control";
 import { toIso } from "tidegate-control/base";
-import { showChange } from "../changes/edits.ts";
 import type { History } from "../history-resources.ts";
 import type { Explanation, Outlook } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { describeFreshness, describeHiddenBlock, summarizeDecision } from "./decision-words.ts";
 import { explainCode } from "./explain-code.ts";
+import { buildOutlook, listGrants, type PolicyRequest, readLimits } from "./key-limits.ts";
 import { showCode, showOverride } from "./policy-list.ts";
 import { deniedCost, describeMissingDenials, recentDenials } from "./recent-denials.ts";
 
 type ExplainQuery = Pick<Explanation, "policy" | "key" | "plan"> & {
   readonly cost?: Cost | undefined;
 };
-type PolicyRequest = CheckRequest & { readonly policy: string };
 
-/** A limit as the limiter applies it to the key, with the way in which it is written. */
-interface AppliedLimit {
-  readonly definition: Limit;
-  readonly windowMs?: number;
+interface Findings {
+  readonly isUnused: boolean;
+  /** The remaining time of a block that the decision does not name. */
+  readonly hiddenBlockMs: number | undefined;
+  /** A frontend that uses the policy, but never builds such a key. */
+  readonly misfit: string | undefined;
 }
 
 /**
@@ -58,35 +45,45 @@ export async function explain(
   const decision = await peekAllLimits(node, request);
   const { plan, retryAfterMs, source, estimated, onlyHeld } = decision;
 
-  const applied = decision.override === undefined ? undefined : overrides.get(decision.override);
-  const override = applied === undefined ? undefined : showOverride(policies, policy, applied);
-  const overrideDecides = Boolean(applied?.unlimited || applied?.blocked);
+  // The override of the key, and the limits that result from it.
+  const overrideInForce =
+    decision.override === undefined ? undefined : overrides.get(decision.override);
+  const override =
+    overrideInForce === undefined ? undefined : showOverride(policies, policy, overrideInForce);
+  const overrideDecides = Boolean(overrideInForce?.unlimited || overrideInForce?.blocked);
   const freshness = overrideDecides
     ? "The override decides; no count is needed."
     : describeFreshness(node, decision, coordination);
 
-  const { baseLimits, definitions, limits } = readLimits(node, { ...request, plan }, applied);
-  const outlook = buildOutlook(decision, limits);
+  const { baseLimits, definitions, appliedLimits } = readLimits(
+    node,
+    { ...request, plan },
+    overrideInForce,
+  );
+  const outlook = buildOutlook(decision, appliedLimits);
+
+  // The facts that the decision alone does not tell.
   const isUnused = !estimated && hasNoCounts(decision, outlook);
   const misfit = findMisfit(policies.keyFormsOf(policy), key, false);
   const hiddenBlockMs = overrideDecides
     ? undefined
     : await peekHiddenBlock(node, request, decision);
 
-  const sentences = [summarizeDecision(decision, cost, override)];
-  if (isUnused) sentences.push("This key has no counts.");
-  if (hiddenBlockMs !== undefined) sentences.push(describeHiddenBlock(hiddenBlockMs));
-  if (misfit !== undefined) sentences.push(`This key cannot come from ${misfit}.`);
+  const summary = [
+    summarizeDecision(decision, cost, override),
+    ...describeFindings({ isUnused, hiddenBlockMs, misfit }),
+  ];
+  const blocked = decision.limitName === "blocked" || hiddenBlockMs !== undefined;
 
   // The API leaves out flags that are false.
   return explainCode(node, {
     ...request,
     code: showCode(policies, policy),
     plan,
-    recent: history && recentDenials(history, applied?.blocked ? [] : limits),
+    recent: history && recentDenials(history, overrideInForce?.blocked ? [] : appliedLimits),
     historyNote: history && describeMissingDenials(history),
     gaps: history?.gaps,
-    summary: sentences.join(" "),
+    summary: summary.join(" "),
     ...outlook,
     allowedAt: retryAfterMs === null ? null : toIso(node.sharedClock.nowMs() + retryAfterMs),
     onlyHeld,
@@ -94,7 +91,7 @@ export async function explain(
     baseLimits,
     isUnused: isUnused || undefined,
     estimated,
-    blocked: decision.limitName === "blocked" || hiddenBlockMs !== undefined || undefined,
+    blocked: blocked || undefined,
     override,
     grants: listGrants(node, request),
     revision,
@@ -103,6 +100,14 @@ export async function explain(
     source,
     freshness,
   });
+}
+
+function describeFindings({ isUnused, hiddenBlockMs, misfit }: Findings): string[] {
+  const sentences: string[] = [];
+  if (isUnused) sentences.push("This key has no counts.");
+  if (hiddenBlockMs !== undefined) sentences.push(describeHiddenBlock(hiddenBlockMs));
+  if (misfit !== undefined) sentences.push(`This key cannot come from ${misfit}.`);
+  return sentences;
 }
 
 /** Adds the plan or limits that the key's requests last chose, and a cost: by default that of the key's denials. */
@@ -167,76 +172,8 @@ async function peekHiddenBlock(
   return isBlocked(withoutCost) ? withoutCost.resetAfterMs : undefined;
 }
 
-/** Returns the limits of a key as they are written, without and with its override, and as the limiter applies them. */
-function readLimits(
-  { limiter, control }: ServiceNode,
-  { policy, key, plan, limits: requestLimits }: PolicyRequest,
-  override: OverrideOptions | undefined,
-) {
-  const { definition } = control.policies.byName.get(policy)!;
-  const choice = plan === undefined ? { limits: requestLimits } : { plan };
-  const definitions = writtenLimits(policy, definition, choice, override);
-
-  // The plan of an override replaces the choice of the request.
-  const effectiveChoice = override?.plan === undefined ? { plan, limits: requestLimits } : {};
-  const described = limiter.describe(policy, key, effectiveChoice);
-
-  // Both lists have the same order. An entry without a written limit is left out.
-  const limits = described.limits
-    .slice(0, definitions.length)
-    .map((limit, index) => ({ ...limit, definition: definitions[index]! }));
-  return { baseLimits: writtenLimits(policy, definition, choice), definitions, limits };
-}
-
-/** Returns the decision with the state of each limit, if the decision has the numbers of all. */
-function buildOutlook(decision: KeyStatus, limits: readonly AppliedLimit[]): Outlook {
-  const { allowed, limitName, retryAfterMs } = decision;
-  const isComplete = isCounted(decision) && decision.limits.length === limits.length;
-  if (!isComplete) return { allowed, limitName, retryAfterMs, limits: [] };
-
-  const firstUnit = decision.limits.find(({ unit }) => unit)?.unit;
-  const states = decision.limits.map((state, index) => {
-    const { definition, windowMs } = limits[index]!;
-    // Limits with permits allow no fixed number of units in a window.
-    const showsWindow = state.unit === firstUnit && !hasTrait([definition], "holdsPermits");
-    return {
-      ...state,
-      summary: describeLimit(definition),
-      windowMs: showsWindow ? windowMs : undefined,
-    };
-  });
-  return { allowed, limitName, retryAfterMs, limits: states };
-}
-
 function hasNoCounts({ allowed, shadow, source }: Decision, { limits }: Outlook): boolean {
   const areCountsKnown = limits.length > 0 && source !== "fallback";
   const areLimitsFull = limits.every(({ remaining, limit }) => remaining === limit);
   return areCountsKnown && areLimitsFull && allowed && !shadow;
-}
-
-/** A grant gives a key extra units in a calendar window. Returns the changes that made the grants in force. */
-function listGrants(
-  { limiter, control }: ServiceNode,
-  request: PolicyRequest,
-): Explanation["grants"] {
-  const { policy, key } = request;
-  const { entries } = contextOf(limiter);
-  const { log } = control.changes;
-  const nowUs = entries.clock.now();
-  const { limits, fixed } = entries.target(entries.find(policy), request);
-
-  const grants = [...entries.grants.of(policy, key)].flatMap(([grantId, grant]) => {
-    const change = log.inForce(
-      { kind: "grant", policy, key: countedKey(key), grantId },
-      nowUs / 1_000,
-    );
-    if (change === undefined) return [];
-
-    const raisesNothing = !fixed && findRaised(limits, grant, nowUs) < 0;
-    const caveat = raisesNothing
-      ? ", but it raises none of the key's limits in their present period"
-      : "";
-    return { ...showChange(log, change), summary: change.summary + caveat };
-  });
-  return grants.length > 0 ? grants : undefined;
 }

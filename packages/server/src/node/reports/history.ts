@@ -12,7 +12,7 @@ import {
   startOf,
   TIERS,
 } from "tidegate-control";
-import { inSlices, toIso, toMs } from "tidegate-control/base";
+import { inSlices, toMs as parseTime, toIso } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import { changesIn, findEvents, MAX_CHANGES } from "../history/events.ts";
 import type { History, HistoryEvent } from "../history-resources.ts";
@@ -21,6 +21,8 @@ import { readSteps } from "./read-steps.ts";
 import { showSteps } from "./show-steps.ts";
 
 const MAX_STEPS = 180;
+/** As `knownMs`: there is no time up to which the spans are known to be complete. */
+const NEVER_KNOWN = 0;
 
 export interface HistoryQuery {
   readonly fromMs: number;
@@ -36,7 +38,7 @@ export interface HistoryQuery {
 export async function readHistory(node: ServiceNode, query: HistoryQuery): Promise<History> {
   const { timers, recorder } = node;
   const { keep: keepMs, keys } = { ...HISTORY_DEFAULTS, ...node.configuration.history };
-  const nowMs = toMs(timers.timestamp());
+  const nowMs = parseTime(timers.timestamp());
 
   const { stepMs, firstMs, endMs, starts } = chooseSteps(query, nowMs, keepMs);
   const range = { from: toIso(firstMs), to: toIso(endMs) };
@@ -63,11 +65,11 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
   const changes = await inSlices(changesIn(node.control.changes.log, range, filter), timers);
 
   // A step that is cut may have lost spans. Then we cannot tell that a node went silent.
-  const knownMs = steps.some((step) => step.isCut) ? 0 : Math.min(endMs, nowMs);
+  const knownMs = steps.some((step) => step.isCut) ? NEVER_KNOWN : Math.min(endMs, nowMs);
   const { events: nodeEvents, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   const events = [...nodeEvents, ...changes]
     .filter((event) => overlaps(event, range))
-    .sort((a, b) => toMs(a.at) - toMs(b.at));
+    .sort((a, b) => parseTime(a.at) - parseTime(b.at));
 
   const traffic = await inSlices(showSteps(steps, starts.map(toIso), query, recorder), timers);
   const gaps = new Set([...read.gaps, ...describeGaps(steps, changes, silent)]);
@@ -77,12 +79,14 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
 /** Chooses the shortest steps that are still kept, and not too many. */
 function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number) {
   const fromMs = Math.max(query.fromMs, nowMs - keepMs);
+  // The end is exclusive, so it takes one more millisecond to include the present.
   const untilMs = Math.min(query.toMs, nowMs + 1);
+  const durationMs = untilMs - 1 - fromMs;
 
   // The longest steps cover all that can be kept, so there is always a tier.
   const tiers = TIERS.filter((tier) => query.isFine || tier !== FINE_TIER);
   const { stepMs } = tiers.find(
-    (tier) => fromMs >= nowMs - tier.keepMs && untilMs - fromMs <= MAX_STEPS * tier.stepMs + 1,
+    (tier) => fromMs >= nowMs - tier.keepMs && durationMs <= MAX_STEPS * tier.stepMs,
   )!;
 
   const firstMs = startOf(fromMs, stepMs);

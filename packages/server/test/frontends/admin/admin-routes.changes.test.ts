@@ -8,7 +8,7 @@ import { endOf } from "../../../../control/src/changes/change.ts";
 import { ChangeLog } from "../../../../control/src/changes/change-log.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/frontends/admin/admin-routes.ts";
-import { findChange } from "../../../src/node/changes/edits.ts";
+import { findChange } from "../../../src/node/changes/past-changes.ts";
 import { accepted, load } from "../../config/support.ts";
 import { POLICIES } from "../../service-support.ts";
 import { adminOf, assertValid, bucket, OPENAPI, startNode } from "./support.ts";

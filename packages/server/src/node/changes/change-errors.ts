@@ -1,0 +1,43 @@
+// Words the errors of the admin API about the target of a change: a policy, or the override, plan or grant of a key.
+
+import { show } from "tidegate/internal/options";
+import type { Change, ChangeTarget, Follower } from "tidegate-control";
+import { ProblemError } from "../../base/problem.ts";
+
+/** Returns the error for the removal of a target that has no change in force. */
+export function nothingToRemove(
+  { control, servesExamples }: { control: Follower; servesExamples?: boolean },
+  target: ChangeTarget,
+  nowMs: number,
+): ProblemError {
+  const { policies, changes } = control;
+
+  let reason: string;
+  if (target.kind === "override" && changes.log.inForce({ ...target, kind: "plan" }, nowMs)) {
+    reason = "is only a plan. To remove that, pass plan: true (--plan on the command line)";
+  } else if (policies.inFile(target.policy, target.key) === null) {
+    reason = "does not exist";
+  } else if (policies.codeOf(target.policy)) {
+    reason = "is from the code; edit the code";
+  } else if (servesExamples) {
+    reason =
+      "is an unchanged example; to replace the examples, write your policies to tidegate.yaml";
+  } else {
+    reason = "is from the configuration file; edit the file";
+  }
+
+  const later =
+    "If an earlier change to it is still on its way to this node, it will be removed when it arrives.";
+  return new ProblemError("not-found", `${subjectOf(target)} ${reason}. ${later}`);
+}
+
+/** Returns the error for a request that would overwrite the last change of its target. */
+export function conflictWith(last: Change, remedy: string): ProblemError {
+  const { author, at, revision, summary, reason } = last;
+  const detail = `${subjectOf(last)} was changed by ${author} at ${at}, in #${revision}: ${summary} (${reason}).`;
+  return new ProblemError("conflict", `${detail} ${remedy}`);
+}
+
+export function subjectOf({ kind, policy, key }: ChangeTarget): string {
+  return key === undefined ? `The policy ${policy}` : `The ${kind} for ${show(key)} in ${policy}`;
+}
