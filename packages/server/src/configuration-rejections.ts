@@ -71,12 +71,15 @@ class MissingPaths {
       return;
     }
 
-    // A limit may lose fields for a good reason: they depend on its algorithm.
-    if (typeof before !== "object" || before === null || "algorithm" in before) return;
+    if (typeof before !== "object" || before === null) return;
 
+    // A limit may lose fields for a good reason: they depend on its algorithm.
+    if (isLimit(before)) return;
+
+    // Both configurations fit the schema, so `after` is a list wherever `before` is one.
     if (!Array.isArray(before)) {
       yield* this.#compareFields(path, before, after);
-    } else if (path.endsWith(".overrides") && before[0]?.key) {
+    } else if (isPolicyOverrides(path, before)) {
       yield* this.#compareOverrides(path, before, after as OverrideOptions[]);
     } else {
       yield* this.#compareLists(path, before, after as unknown[]);
@@ -123,6 +126,16 @@ class MissingPaths {
       yield;
     }
   }
+}
+
+/** Of all settings, only a limit has an algorithm. */
+function isLimit(setting: object): boolean {
+  return "algorithm" in setting;
+}
+
+/** True for a list such as `policies.api.overrides`, whose entries are identified by their keys. */
+function isPolicyOverrides(path: string, list: readonly Partial<OverrideOptions>[]): boolean {
+  return path.endsWith(".overrides") && Boolean(list[0]?.key);
 }
 
 /** The last row may end inside the name of its plan, as in "pro" for "pro-plus". */

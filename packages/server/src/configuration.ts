@@ -151,10 +151,9 @@ export function readSettings(options: LoadOptions, replacements?: object) {
   const file = found.bytes === undefined ? undefined : parseFile(found.name, found.bytes);
 
   // A file that cannot be read or parsed has its problems already, and yields no data.
-  let data: unknown = file?.data;
-  if (data) data = merge(data, options.translated);
-  if (file === undefined && !found.problem) data = dataWithoutFile(options);
-  if (replacements) data = { ...(data as object), ...replacements };
+  const hasNoFile = file === undefined && !found.problem;
+  const written = hasNoFile ? dataWithoutFile(options) : dataOfFile(file, options);
+  const data = replacements ? { ...(written as object), ...replacements } : written;
 
   return { found, load: new Loading(configurationSchema, { ...options, data, file }) };
 }
@@ -165,8 +164,18 @@ function parseFile(name: string, bytes: Buffer): YamlFile {
     maxBytes: MAX_FILE_BYTES,
     // A file without aliases has at most one value for every two bytes.
     maxValues: Math.max(1_000_000, Math.ceil(bytes.length / 2)),
-    isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
+    isLenient: isInEnvoyDomain,
   });
+}
+
+/** The entries of `envoy.domains` are in Envoy's own format, so our stricter rules for YAML do not apply there. */
+function isInEnvoyDomain(path: readonly unknown[]): boolean {
+  return path.length > 2 && path[0] === "envoy" && path[1] === "domains";
+}
+
+/** Returns the settings of the file, merged with those of `tidegate ratelimit`. */
+function dataOfFile(file: YamlFile | undefined, { translated }: LoadOptions): unknown {
+  return file?.data ? merge(file.data, translated) : file?.data;
 }
 
 /** Returns the settings of `tidegate ratelimit`, or else the examples. Applications bring their own policies. */

@@ -11,7 +11,6 @@ import {
   type Follower,
   fingerprintOf,
   NO_POLICIES,
-  PUBLISH_EVERY_MS,
   PublicationReader,
   type PublishedPolicy,
   type PublishedVersion,
@@ -20,9 +19,8 @@ import { type Timers, withoutOverlap } from "tidegate-control/base";
 import { listFirstNames } from "../base/words.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import type { NodeSettings } from "./node-settings.ts";
+import { isRunning, mergePolicies } from "./published-policies.ts";
 
-/** A version has stopped if it has missed two heartbeats. */
-const SILENCE_MS = 2.5 * PUBLISH_EVERY_MS;
 const SHOWN_POLL_MS = 1_000;
 const HIDDEN_POLL_MS = 5_000;
 /** After this many failures at its start, a service that shows no applications assumes that there are none. */
@@ -41,79 +39,135 @@ export function followApplications(
   settings: NodeSettings & HistorySettings,
   { control, timers }: { control: Follower; timers: Timers },
 ): () => void {
+  const { history } = settings;
   const isShown = settings.applications ?? false;
-  const reader = new PublicationReader(
-    redis,
-    settings.redis.prefix,
-    isShown ? settings.history : {},
-  );
-  const follower = new ApplicationFollower(reader, control, { isShown, history: settings.history });
+  const view = isShown ? shownView(control) : hiddenView(control);
+  const reader = new PublicationReader(redis, settings.redis.prefix, isShown ? history : {});
+  const poller = new ApplicationPoller({ reader, view, control, history });
 
   // Until the first answer, any policy may be that of an application.
   control.policies.setPublished(new Map(), { isShown, isForeign: () => true });
 
-  const poll = withoutOverlap(() => follower.poll());
+  const poll = withoutOverlap(() => poller.poll());
   poll();
-  return timers.every(isShown ? SHOWN_POLL_MS : HIDDEN_POLL_MS, poll);
+  return timers.every(view.pollMs, poll);
 }
 
-interface FollowOptions extends Pick<HistorySettings, "history"> {
-  readonly isShown: boolean;
+/** What a service does with the results of its polls. */
+interface View {
+  readonly pollMs: number;
+  /** Whether each poll first makes sure that the connection still leads to the same deployment. */
+  readonly checksDeployment: boolean;
+  update(published: Map<string, PublishedPolicy>, readProblems: readonly string[]): Promise<void>;
+  fail(failure: { error: unknown; failuresInRow: number; hasUpdated: boolean }): void;
 }
 
-class ApplicationFollower {
-  readonly #reader: PublicationReader;
-  readonly #control: Follower;
-  readonly #options: FollowOptions;
+/** Shows the published policies, and reports the problems with them. */
+function shownView({ policies, problems }: Follower): View {
+  return {
+    pollMs: SHOWN_POLL_MS,
+    checksDeployment: true,
+    async update(published, readProblems) {
+      // For a dashboard without a file, any unknown policy may be that of a service.
+      const hasNoFile = policies.fileHash === NO_POLICIES;
+      const isForeign = (name: string) => published.has(name) || hasNoFile;
+      const rejected = await policies.setPublished(published, { isShown: true, isForeign });
+
+      const differences = [...published].filter(([, code]) => code.differs).map(describeDifference);
+      const all = [...readProblems, ...rejected, ...differences];
+      problems.set("applications", all.slice(0, MAX_PROBLEMS));
+    },
+    fail({ error, failuresInRow }) {
+      const isOutageReported = problems.of("sync").length > 0;
+      if (failuresInRow <= MAX_QUIET_FAILURES || isOutageReported) return;
+      problems.set("applications", [`cannot read the applications: ${messageOf(error)}`]);
+    },
+  };
+}
+
+/** Only learns which policies are foreign, that is, belong to an application. */
+function hiddenView({ policies }: Follower): View {
+  return {
+    pollMs: HIDDEN_POLL_MS,
+    checksDeployment: false,
+    async update(published) {
+      await policies.setPublished(published, {
+        isShown: false,
+        isForeign: (name) => published.has(name),
+      });
+    },
+    fail({ failuresInRow, hasUpdated }) {
+      if (hasUpdated || failuresInRow !== FAILURES_UNTIL_NONE) return;
+      policies.setPublished(new Map(), { isShown: false, isForeign: () => false });
+    },
+  };
+}
+
+interface PollerOptions extends Pick<HistorySettings, "history"> {
+  readonly reader: PublicationReader;
+  readonly view: View;
+  readonly control: Follower;
+}
+
+/** Reads the publications, and updates the view when there is news. */
+class ApplicationPoller {
+  readonly #options: PollerOptions;
   /** The secret of the log of changes, which identifies the deployment. */
   #secret: string;
   /** The inputs of the last update, so that a poll without news does nothing. */
-  #applied: { readonly fingerprint: string; readonly inForce: object } | undefined;
-  /** Polls that have failed in a row. */
-  #failures = 0;
+  #last: { readonly news: object; readonly inForce: object } | undefined;
+  #failuresInRow = 0;
 
-  constructor(reader: PublicationReader, control: Follower, options: FollowOptions) {
-    this.#reader = reader;
-    this.#control = control;
+  constructor(options: PollerOptions) {
     this.#options = options;
-    this.#secret = control.changes.log.secret;
+    this.#secret = options.control.changes.log.secret;
   }
 
   async poll(): Promise<void> {
+    const { view, reader, control } = this.#options;
+    const { changes } = control;
     try {
-      await this.#update();
+      // The connection may lead to another deployment by now. Reading the log of changes shows that.
+      if (view.checksDeployment && changes.log.home) await changes.catchUp();
+      const isOtherDeployment = changes.guard.isForeign;
+      if (isOtherDeployment) return;
+
+      if (this.#secret !== changes.log.secret) reader.forgetVersions();
+      this.#secret = changes.log.secret;
+      await this.#updateView();
     } catch (error) {
-      this.#recordFailure(error);
+      this.#failuresInRow += 1;
+      view.fail({
+        error,
+        failuresInRow: this.#failuresInRow,
+        hasUpdated: this.#last !== undefined,
+      });
     }
   }
 
-  async #update(): Promise<void> {
-    const { changes, policies } = this.#control;
-
-    // The connection may lead to another deployment by now. Reading the log of changes shows that.
-    if (this.#options.isShown && changes.log.home) await changes.catchUp();
-    if (changes.guard.isForeign) return;
-    if (this.#secret !== changes.log.secret) this.#reader.forgetVersions();
-    this.#secret = changes.log.secret;
-
+  async #updateView(): Promise<void> {
+    const { view, control } = this.#options;
     const { versions, problems } = await this.#read();
 
-    // The failures are a part of the fingerprint, so that a recovery clears their problem.
-    const running = versions.map((version) => [version.digest, isRunning(version)]);
-    const fingerprint = JSON.stringify([running, problems, this.#failures]);
-    this.#failures = 0;
+    const news = {
+      versions: versions.map((version) => [version.digest, isRunning(version)]),
+      problems: [...problems],
+      // A recovery is news too, because the update clears the problem that the failures have caused.
+      recoveredFailures: this.#failuresInRow,
+    };
+    this.#failuresInRow = 0;
 
     // A reload changes `inForce`. It may have removed a policy of the file that hid a published one.
-    const { inForce } = policies;
-    if (fingerprint === this.#applied?.fingerprint && inForce === this.#applied.inForce) return;
+    const { inForce } = control.policies;
+    if (inForce === this.#last?.inForce && isDeepStrictEqual(news, this.#last.news)) return;
 
-    await this.#apply(mergePolicies(versions), problems);
-    this.#applied = { fingerprint, inForce };
+    await view.update(mergePolicies(versions), problems);
+    this.#last = { news, inForce };
   }
 
   /** Returns the versions newest first. */
   async #read(): Promise<{ versions: PublishedVersion[]; problems: string[] }> {
-    const { versions, unreadable, history: theirs } = await this.#reader.read();
+    const { versions, unreadable, history: theirs } = await this.#options.reader.read();
 
     const ours = this.#options.history;
     const hashesAlike = ours.keys === "hashed" && fingerprintOf(ours.secret) === theirs.fingerprint;
@@ -124,76 +178,6 @@ class ApplicationFollower {
       problems: cannotLookUpKeys ? [...unreadable, HASHED_KEYS_PROBLEM] : unreadable,
     };
   }
-
-  async #apply(
-    published: Map<string, PublishedPolicy>,
-    readProblems: readonly string[],
-  ): Promise<void> {
-    const { policies, problems } = this.#control;
-    const { isShown } = this.#options;
-
-    // For a dashboard without a file, any unknown policy may be that of a service.
-    const hasNoFile = isShown && policies.fileHash === NO_POLICIES;
-    const isForeign = (name: string) => published.has(name) || hasNoFile;
-    const rejected = await policies.setPublished(published, { isShown, isForeign });
-    if (!isShown) return;
-
-    const differences = [...published].filter(([, code]) => code.differs).map(describeDifference);
-    const all = [...readProblems, ...rejected, ...differences];
-    problems.set("applications", all.slice(0, MAX_PROBLEMS));
-  }
-
-  #recordFailure(error: unknown): void {
-    const { policies, problems } = this.#control;
-    const { isShown } = this.#options;
-    this.#failures += 1;
-
-    if (!isShown && this.#applied === undefined && this.#failures === FAILURES_UNTIL_NONE) {
-      policies.setPublished(new Map(), { isShown, isForeign: () => false });
-    }
-
-    const isOutageReported = problems.of("sync").length > 0;
-    if (isShown && this.#failures > MAX_QUIET_FAILURES && !isOutageReported) {
-      problems.set("applications", [`cannot read the applications: ${messageOf(error)}`]);
-    }
-  }
-}
-
-function isRunning({ silentMs }: PublishedVersion): boolean {
-  return silentMs <= SILENCE_MS;
-}
-
-/** @param versions newest first. */
-function mergePolicies(versions: readonly PublishedVersion[]): Map<string, PublishedPolicy> {
-  const names = new Set(versions.flatMap(({ policies }) => Object.keys(policies)));
-  const published = new Map<string, PublishedPolicy>();
-
-  for (const name of names) {
-    const owners = findOwners(versions.filter(({ policies }) => Object.hasOwn(policies, name)));
-    const options = owners[0]!.policies[name]!;
-    published.set(name, {
-      options,
-      applications: [...new Set(owners.map(({ application }) => application))],
-      regions: [...new Set(owners.map(({ region = "" }) => region))],
-      isRunning: owners.some(isRunning),
-      differs: owners.some(({ policies }) => !isDeepStrictEqual(policies[name], options)),
-      hasHashTag: owners.some(({ hasHashTag }) => hasHashTag),
-      setsOverrides: owners.some(({ setsOverrides }) => setsOverrides.includes(name)),
-    });
-  }
-  return published;
-}
-
-/**
- * Returns the versions that define a policy: those that are running. The policy stays after its last process, which may
- * be a job that runs again. It then belongs to the newest of the versions that stopped last.
- */
-function findOwners(versions: readonly PublishedVersion[]): PublishedVersion[] {
-  const running = versions.filter(isRunning);
-  if (running.length > 0) return running;
-
-  const minSilentMs = Math.min(...versions.map(({ silentMs }) => silentMs));
-  return versions.filter(({ silentMs }) => silentMs <= minSilentMs + SILENCE_MS).slice(0, 1);
 }
 
 function describeDifference([name, { applications }]: [string, PublishedPolicy]): string {

@@ -62,6 +62,10 @@ export const readiness = resource("Readiness", {
   gossip: optionalOf(gossip, "Present if a policy uses gossip"),
 });
 
+export type PeerReadiness = v.InferOutput<typeof peer>;
+export type GossipReadiness = v.InferOutput<typeof gossip>;
+export type ReadinessAnswer = v.InferOutput<typeof readiness>;
+
 // Definitions, and their changes
 
 const { overrides: _overrides, ...entriesWithoutOverrides } = policyEntries;
@@ -165,6 +169,9 @@ export const change = resource("Change", {
   conflict: flag("Whether a change from the other side of a partition has replaced it"),
 });
 
+export type Origin = v.InferOutput<typeof origin>;
+export type ChangeEntry = v.InferOutput<typeof change>;
+
 // Lists
 
 /** The fields that all paged lists share. */
@@ -226,6 +233,13 @@ export const policyList = resource("PolicyList", {
   policies: listOf(policyEntry),
 });
 
+export type ChangeList = v.InferOutput<typeof changeList>;
+export type OverrideEntry = v.InferOutput<typeof overrideEntry>;
+export type OverridePage = v.InferOutput<typeof overrideList>;
+export type BatchResult = v.InferOutput<typeof batchResult>;
+export type PolicyEntry = v.InferOutput<typeof policyEntry>;
+export type PolicyList = v.InferOutput<typeof policyList>;
+
 // The status of the service
 
 const policyTraffic = resource(
@@ -264,6 +278,15 @@ export const serviceStatus = resource("Status", {
   unknownNodes: listOf(text(), "Names of nodes that do not report. `traffic` lacks their requests"),
   traffic: listOf(policyTraffic, "One for each policy"),
 });
+
+export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
+export type NodeStatus = v.InferOutput<typeof nodeStatus>;
+export type ServiceStatus = v.InferOutput<typeof serviceStatus>;
+/** The part of the status that is the same for all callers. */
+export type ClusterStatus = Omit<
+  ServiceStatus,
+  "caller" | "mayChange" | "mayReset" | "mayChangeAll"
+>;
 
 // The explanation of a key
 
@@ -355,27 +378,7 @@ export const explanation = resource("Explanation", {
   denial: v.optional(denial),
 });
 
-export type PeerReadiness = v.InferOutput<typeof peer>;
-export type GossipReadiness = v.InferOutput<typeof gossip>;
-export type ReadinessAnswer = v.InferOutput<typeof readiness>;
-export type Origin = v.InferOutput<typeof origin>;
-export type ChangeEntry = v.InferOutput<typeof change>;
-export type ChangeList = v.InferOutput<typeof changeList>;
-export type OverrideEntry = v.InferOutput<typeof overrideEntry>;
-export type OverridePage = v.InferOutput<typeof overrideList>;
-export type BatchResult = v.InferOutput<typeof batchResult>;
-export type PolicyEntry = v.InferOutput<typeof policyEntry>;
-export type PolicyList = v.InferOutput<typeof policyList>;
 export type RecentDenials = v.InferOutput<typeof recentDenials>;
-
-export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
-export type NodeStatus = v.InferOutput<typeof nodeStatus>;
-export type ServiceStatus = v.InferOutput<typeof serviceStatus>;
-/** The part of the status that is the same for all callers. */
-export type ClusterStatus = Omit<
-  ServiceStatus,
-  "caller" | "mayChange" | "mayReset" | "mayChangeAll"
->;
 export type Outlook = v.InferOutput<typeof outlook>;
 export type Denial = v.InferOutput<typeof denial>;
 export type Explanation = v.InferOutput<typeof explanation>;

@@ -40,6 +40,7 @@ export interface NodeReport {
   readonly tallies: readonly PolicyTally[];
 }
 
+/** From WatchedLimiter, it has the limiter and its observers: the telemetry, the readiness and the store's health. */
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
   readonly configuration: NodeSettings & HistorySettings;
@@ -69,7 +70,7 @@ export interface ServiceNode extends WatchedLimiter {
 }
 
 /** The result of the first step of the start. */
-interface NodeParts extends WatchedLimiter, Pick<NodeData, "database" | "counts"> {
+interface NodeParts extends Omit<WatchedLimiter, "close">, Pick<NodeData, "database" | "counts"> {
   readonly configuration: ServiceNode["configuration"];
   readonly control: Control;
   readonly timers: Timers;
@@ -96,24 +97,26 @@ export async function openNode(
     throw error;
   }
 
-  const close = () => watched.close().finally(data.close);
+  const closeLimiterAndData = () => watched.close().finally(data.close);
   try {
-    const opened = {
+    const control = await openControl(
+      { ...dependencies, ...watched, configuration, database },
+      rules,
+    );
+    const parts: NodeParts = {
       ...watched,
       configuration,
+      control,
       database,
       counts,
       timers,
       logger,
       onlyWatches,
-      close,
     };
-    const control = await openControl({ ...dependencies, ...opened }, rules);
-    const parts = { ...opened, control };
     if (counts !== undefined) startSavingCounts(counts, parts);
-    return createNode(parts);
+    return createNode(parts, closeLimiterAndData);
   } catch (error) {
-    await close();
+    await closeLimiterAndData();
     throw error;
   }
 }
@@ -131,7 +134,7 @@ function startSavingCounts(counts: SavedCounts, parts: NodeParts): void {
   });
 }
 
-function createNode(parts: NodeParts): ServiceNode {
+function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>): ServiceNode {
   const { control, timers, gossip, readiness, storeWatch, database, counts } = parts;
   const startedAt = timers.timestamp();
 
@@ -185,7 +188,7 @@ function createNode(parts: NodeParts): ServiceNode {
       link?.stopFollowing?.();
       await recorder?.close();
       await Promise.all([denials.close(), control.stop(), link?.cluster.close()]);
-      await parts.close();
+      await closeLimiterAndData();
     },
   };
 }
