@@ -56,16 +56,15 @@ export interface OpenFrontend<Settings = unknown> {
   /** Applies a reloaded configuration. Its policies are already in force. */
   reload?(settings: Settings): void;
   /**
-   * Accepts no new calls, and resolves when those in flight have ended. The last call has a `graceMs` of 0, and closes
-   * everything at once.
+   * Accepts no new requests, and resolves when those in flight have ended. At the end of a shutdown, it runs once more
+   * with a `graceMs` of 0, and must then close everything at once.
    */
   drain?(graceMs: number): void | Promise<void>;
 }
 
 /**
  * Adds settings to those of the file, as xDS does. The amendment runs now and after each reload, until the next call
- * replaces it. It rejects, and changes
- * nothing, if the result does not fit the running service.
+ * replaces it. It rejects, and changes nothing, if the result does not fit the running service.
  */
 export type Amend<Settings> = (amendment: Amendment<Settings>) => Promise<void>;
 export type Amendment<Settings> = (file: Settings) => Partial<Settings>;

@@ -35,25 +35,31 @@ export async function unblock(call: EditCall, { key }: { key: string }): Promise
   const before = await authorizeAndExplain(call, key);
   if (!before.override?.blocked) return endStoredBlock(call, key, before);
 
-  // Removing an override needs the permission `admin`; `reset` is not enough.
-  requirePermission(call, before.policy);
-  if (before.override.key !== key) {
-    const detail = `This key is blocked as ${show(before.override.key)}; pass that to end the block.`;
-    throw new ProblemError("conflict", detail);
-  }
-
-  // Nothing but a block is removed, so the caller need not pass a revision.
-  const by = { ...call.by, revision: call.by.revision ?? before.revision };
-  const removal = await recordRemoval(
-    { ...call, by },
-    { kind: "override", policy: before.policy, key },
-  );
+  const removal = await removeBlockingOverride(call, key, before.override.key, before);
 
   // The override may have hidden a block in the store.
   const after = await authorizeAndExplain(call, key);
   const mayHaveStoredBlock =
     mayBeBlocked(after) && !after.override?.blocked && !looksLikePattern(key);
   return mayHaveStoredBlock ? endStoredBlock(call, key, after) : removal;
+}
+
+async function removeBlockingOverride(
+  call: EditCall,
+  key: string,
+  overrideKey: string,
+  { policy, revision }: Explanation,
+): Promise<ChangeEntry> {
+  // Removing an override needs the permission `admin`; `reset` is not enough.
+  requirePermission(call, policy);
+  if (overrideKey !== key) {
+    const detail = `This key is blocked as ${show(overrideKey)}; pass that to end the block.`;
+    throw new ProblemError("conflict", detail);
+  }
+
+  // Nothing but a block is removed, so the caller need not pass a revision.
+  const by = { ...call.by, revision: call.by.revision ?? revision };
+  return recordRemoval({ ...call, by }, { kind: "override", policy, key });
 }
 
 function endStoredBlock(call: EditCall, key: string, state: Explanation): Promise<ChangeEntry> {

@@ -1,6 +1,7 @@
 // Records a grant: extra units for one key until the end of its period. The log of changes keeps each grant under its
 // own id, so grants add up, even if they were made on both sides of a partition.
 
+import type { Limiter } from "tidegate";
 import { countedKey, formatNumber } from "tidegate/internal/options";
 import {
   buildServiceGrant,
@@ -29,34 +30,31 @@ interface GrantFields {
   readonly periodEnd?: string;
 }
 
+/** It may also have the plan or the limits that a check has chosen. */
+interface KeyRequest {
+  readonly policy: string;
+  readonly key: string;
+}
+
 /** A repeated id changes nothing, and returns the last change of its grant. */
 export async function addGrant(call: EditCall, fields: GrantFields): Promise<ChangeEntry> {
   const { key, id = drawBytes(RANDOM_ID_BYTES).toString("hex"), ...options } = fields;
   const { name: policy } = findPolicy(call, call.pathParameter);
-  const { limiter, control } = call.node;
-  const { changes, policies } = control;
-  const context = contextOf(limiter);
+  const { changes, policies } = call.node.control;
   const target = { kind: "grant", policy, key: countedKey(key), grantId: id } as const;
 
   // The plan or limits with which the key was last charged may have another billing day than those of the policy.
-  const lastRequest = { policy, key, ...(await rememberedChoice(limiter, { policy, key })) };
+  const lastRequest = {
+    policy,
+    key,
+    ...(await rememberedChoice(call.node.limiter, { policy, key })),
+  };
 
   await changes.update((log) => {
     const existing = log.latest(target);
-    const history = {
-      earlier: existing === undefined ? undefined : toEarlierGrant(existing),
-      lastLimits: resolve(context, lastRequest).target.limits,
-    };
-
     // A repeat is built too, although it is not stored, because this is what validates the request.
-    const resolved = resolve(context, { policy, key });
-    const value = buildServiceGrant(
-      context,
-      resolved,
-      { ...options, id, at: sharedNowMs(call) },
-      history,
-    );
-    const edits = existing === undefined ? [{ ...target, value, ...call.by }] : [];
+    const grant = buildGrant(call, lastRequest, { ...options, id }, existing);
+    const edits = existing === undefined ? [{ ...target, value: grant, ...call.by }] : [];
     return toChanges(log, edits, policies, sharedNowMs(call));
   });
   const change = showChange(changes.log, changes.log.latest(target)!);
@@ -67,6 +65,28 @@ export async function addGrant(call: EditCall, fields: GrantFields): Promise<Cha
   return { ...change, remaining, summary: `${change.summary}; ${formatNumber(remaining)} left` };
 }
 
+/**
+ * Validates a grant against the key's limits, and completes it.
+ * @param existing the last change with the same id, if the request is a repeat.
+ */
+function buildGrant(
+  call: EditCall,
+  lastRequest: KeyRequest,
+  options: Omit<GrantFields, "key"> & { readonly id: string },
+  existing: Change | undefined,
+) {
+  const internals = contextOf(call.node.limiter);
+  const earlier = existing === undefined ? undefined : toEarlierGrant(existing);
+  const lastLimits = resolve(internals, lastRequest).target.limits;
+  const current = resolve(internals, { policy: lastRequest.policy, key: lastRequest.key });
+  return buildServiceGrant(
+    internals,
+    current,
+    { ...options, at: sharedNowMs(call) },
+    { earlier, lastLimits },
+  );
+}
+
 /** The change that undoes a grant has that grant in `before`. */
 function toEarlierGrant({ after, before, isSet }: Change) {
   return { ...((after ?? before) as Grant), isUndone: !isSet };
@@ -75,19 +95,26 @@ function toEarlierGrant({ after, before, isSet }: Change) {
 /** Returns the units left of the limit that a grant raises. After a downgrade, they can be fewer than the grant. */
 async function readRemaining(
   { node }: EditCall,
-  request: { policy: string; key: string },
+  request: KeyRequest,
   grantId: string,
 ): Promise<number | undefined> {
-  const { policy, key } = request;
-  const { entries } = contextOf(node.limiter);
-  const grant = entries.grants.of(policy, key).get(grantId);
-  const keyLimits = entries.target(entries.find(policy), request).limits;
-  const raisedName = grant
-    ? keyLimits.names[findRaised(keyLimits, grant, entries.clock.now())]
-    : undefined;
+  const raisedName = findRaisedLimit(node.limiter, request, grantId);
+  const { limits, source } = await explain(node, { policy: request.policy, key: request.key });
 
-  const { limits, source } = await explain(node, { policy, key });
   // The numbers of a fallback are only those of this node.
   if (source === "fallback") return undefined;
   return limits.find(({ name }) => name === raisedName)?.remaining;
+}
+
+/** Returns the name of the limit that a grant raises now. */
+function findRaisedLimit(
+  limiter: Limiter,
+  request: KeyRequest,
+  grantId: string,
+): string | undefined {
+  const { entries } = contextOf(limiter);
+  const grant = entries.grants.of(request.policy, request.key).get(grantId);
+  const { limits } = entries.target(entries.find(request.policy), request);
+  if (grant === undefined) return undefined;
+  return limits.names[findRaised(limits, grant, entries.clock.now())];
 }

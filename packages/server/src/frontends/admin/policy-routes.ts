@@ -10,9 +10,11 @@ import {
   defineOverride,
   editsBetween,
   isPlanOnly,
+  type LivePolicy,
   type PolicyDefinition,
 } from "tidegate-control";
 import { inSlices, mapSteps } from "tidegate-control/base";
+import type { InferOutput } from "valibot";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { toChanges } from "../../node/changes/edits.ts";
@@ -87,24 +89,31 @@ export function revertPolicy(call: EditCall): Promise<ChangeEntry> {
 }
 
 export async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
-  const {
+  const { format, ...selection } = readQuery(overridesQuery, call.query);
+  const policy = findPolicy(call, call.pathParameter);
+  return format === "csv" ? exportOverrides(call) : findOverrides(call, policy, selection);
+}
+
+function exportOverrides(call: AdminCall): Promise<Buffer> {
+  if (new URLSearchParams(call.query).size > 1) {
+    throw requestError("format", "the only parameter if it is csv", call.query);
+  }
+  const { control, timers } = call.node;
+  return inSlices(exportCsv(control, call.pathParameter, sharedNowMs(call)), timers);
+}
+
+async function findOverrides(
+  call: AdminCall,
+  policy: LivePolicy,
+  {
     search = "",
     key,
     after,
     limit = DEFAULT_PAGE_SIZE,
-    format,
-  } = readQuery(overridesQuery, call.query);
+  }: Omit<InferOutput<typeof overridesQuery>, "format">,
+): Promise<OverridePage> {
   const { control, timers } = call.node;
   const { revision } = control.policies;
-  const name = call.pathParameter;
-  const policy = findPolicy(call, name);
-
-  if (format === "csv") {
-    if (new URLSearchParams(call.query).size > 1) {
-      throw requestError("format", "the only parameter if it is csv", call.query);
-    }
-    return inSlices(exportCsv(control, name, sharedNowMs(call)), timers);
-  }
 
   // A policy may have 100,000 overrides, so the work is done in slices that let checks run in between.
   const candidates =
@@ -116,7 +125,7 @@ export async function listOverrides(call: AdminCall): Promise<OverridePage | Buf
     timers,
   );
   const overrides = await inSlices(
-    mapSteps(items, (override) => showOverride(control.policies, name, override)),
+    mapSteps(items, (override) => showOverride(control.policies, policy.name, override)),
     timers,
   );
   return { revision, total, next: hasMore ? items.at(-1)?.key : undefined, overrides };
@@ -162,9 +171,9 @@ export async function changeOverrides(
     const isCleanup = !lists.set?.length && [...log.policies()].includes(policy);
     if (!isCleanup) findPolicy(call, policy);
 
-    const planned = yield* diffBatch(batch, { log, policies, nowMs: sharedNowMs(call) });
-    conflicts = planned.conflicts;
-    return yield* toChanges(log, planned.edits, policies, sharedNowMs(call));
+    const diff = yield* diffBatch(batch, { log, policies, nowMs: sharedNowMs(call) });
+    conflicts = diff.conflicts;
+    return yield* toChanges(log, diff.edits, policies, sharedNowMs(call));
   });
   return { revision: policies.revision, changed: stored.length, conflicts };
 }

@@ -3,71 +3,26 @@
 
 import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
-import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
-import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
-import { problemDetails, toProblemError } from "../../base/problem.ts";
+import { toProblemError } from "../../base/problem.ts";
 import { CALLS, RESERVE_SOON, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
-import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
+import { type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";
-import { buildCatalog, catalog, withLimits } from "./catalog.ts";
+import {
+  type BatchItem,
+  type BatchOptions,
+  batchBody,
+  batchResponse,
+  type CallOutcome,
+  MIN_TIMEOUT_TO_WAIT_MS,
+} from "./batch-schemas.ts";
+import { catalogFor, withLimits } from "./catalog.ts";
 import { isDecision, type LimiterRoute, rateLimitHeadersOf } from "./limiter-routes.ts";
-
-const MAX_CALLS = 100;
-
-/** With a shorter timeout, a client would take the wait for a permit for an outage, and might allow the request. */
-const MIN_TIMEOUT_TO_WAIT_MS = 200;
 
 type AnyCall = ServiceCall<CallInput, Promise<unknown>>;
 
 const METHODS = new Map<string, AnyCall>(Object.entries(CALLS));
-
-const batchItem = v.strictObject({
-  method: about(v.string("the name of a method"), {
-    enum: [...METHODS.keys(), "guard"],
-    description: "guard is reserve if the limits of the key have permits, and otherwise check",
-  }),
-  body: about(
-    v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
-    {
-      type: "object",
-      description: "The body of the method's own route",
-    },
-  ),
-});
-
-const batchBody = resource("BatchRequest", {
-  calls: boundedList(batchItem, MAX_CALLS, "calls"),
-  catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
-  ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
-  timeoutMs: optionalOf(
-    v.number("a number"),
-    `The caller's timeout. From ${MIN_TIMEOUT_TO_WAIT_MS} on, guard waits up to 50 ms for a permit`,
-  ),
-});
-
-const anyObject = about(
-  v.custom<object>(() => true),
-  { type: "object" },
-);
-
-const callOutcome = v.strictObject({
-  result: optionalOf(v.unknown(), "The return value of the library's method"),
-  overrides: v.optional(
-    listOf(
-      v.nullable(anyObject),
-      "For each request: the limits of its key's override, or its own, as describe() of the library returns " +
-        "them, or null. Absent if all are null.",
-    ),
-  ),
-  problem: v.optional(problemDetails),
-  headers: optionalOf(v.record(text(), text()), "The rate-limit headers of the decision"),
-  denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
-});
-
-type BatchItem = v.InferOutput<typeof batchItem>;
-type BatchOptions = Omit<v.InferOutput<typeof batchBody>, "calls">;
 
 export const BATCH_ROUTE: LimiterRoute = {
   summary: "Make several calls in one request",
@@ -76,10 +31,7 @@ export const BATCH_ROUTE: LimiterRoute = {
     `fails alone. The body may have ${MAX_CALL_BYTES} bytes and ${MAX_BATCH} requests in total.`,
   body: batchBody,
   maxBytes: MAX_CALL_BYTES,
-  response: resource("BatchResponse", {
-    answers: listOf(callOutcome),
-    catalog: v.optional(catalog),
-  }),
+  response: batchResponse,
 
   async answer(input, caller, context) {
     const { calls, catalogVersion, ...options } = readJson(batchBody, input);
@@ -89,7 +41,7 @@ export const BATCH_ROUTE: LimiterRoute = {
 
     const answers = await Promise.all(calls.map((call) => runItem(context, caller, call, options)));
 
-    const current = buildCatalog(context.node.control.policies.inForce, caller);
+    const current = catalogFor(context.node.control.policies.inForce, caller);
     const isUpToDate = current.version === catalogVersion;
     const catalog = isUpToDate ? undefined : withLimits(current, context.limiter);
     return { status: 200, body: JSON.stringify({ answers, catalog }) };
@@ -110,7 +62,7 @@ async function runItem(
   caller: Caller,
   { method, body }: BatchItem,
   { ready: wantsHeaders = false, timeoutMs = 0 }: BatchOptions,
-): Promise<v.InferOutput<typeof callOutcome>> {
+): Promise<CallOutcome> {
   const { limiter, unexpected } = context;
   try {
     const call =

@@ -9,7 +9,7 @@ import * as v from "valibot";
 import { type Caller, PERMISSIONS } from "../../access/caller.ts";
 import { about, optionalOf, resource, text } from "../../base/json-schemas.ts";
 
-export const catalog = resource(
+export const catalogSchema = resource(
   "Catalog",
   {
     version: text(),
@@ -41,7 +41,7 @@ const VERSION_LENGTH = 16;
 const cache = new WeakMap<Caller, { readonly policySet: PolicySet; readonly catalog: Catalog }>();
 
 /** Returns the policies for which the caller has any permission. */
-export function buildCatalog(policySet: PolicySet, caller: Caller): Catalog {
+export function catalogFor(policySet: PolicySet, caller: Caller): Catalog {
   const cached = cache.get(caller);
   if (cached?.policySet === policySet) return cached.catalog;
 
@@ -51,7 +51,7 @@ export function buildCatalog(policySet: PolicySet, caller: Caller): Catalog {
 }
 
 /** Adds the limits as plain numbers, for clients that cannot read the form of the configuration file. */
-export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeof catalog> {
+export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeof catalogSchema> {
   const limits = Object.entries(base.policies).map(([name, options]) => [
     name,
     describePlans(limiter, name, options),
@@ -62,6 +62,7 @@ export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeo
 /** Returns the limits of a policy by plan. The name "" stands for no plan. */
 function describePlans(limiter: Limiter, name: string, options: PolicyOptions): object {
   const describe = (plan: string | undefined) => {
+    // Both lists have the same order. Only the written limits still have their name and start as configured.
     const written = writtenLimits(name, options, { plan });
     return limiter.describe(name, undefined, { plan }).limits.map((limit, index) => {
       const configured: { name?: string | undefined; start?: unknown } | undefined = written[index];

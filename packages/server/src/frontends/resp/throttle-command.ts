@@ -9,7 +9,7 @@ import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
-/** Redis allows an empty key, and the limiter does not. No other key decodes to this string. */
+/** Redis allows an empty key, and the limiter does not. This stands for it, since no other key decodes to it. */
 const EMPTY_KEY = "\udc00";
 
 /** A token bucket that refills `count` units in every `seconds`. */
@@ -29,17 +29,7 @@ export function createThrottleCommand(
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
   }
 
-  // Most calls repeat the rate of the call before. With the same `limits` object, the limiter need not compile it
-  // again.
-  let cached: (Rate & { readonly limits: readonly Limit[] }) | undefined;
-  const limitsOf = (capacity: number, count: number, seconds: number) => {
-    if (cached?.capacity !== capacity || cached.count !== count || cached.seconds !== seconds) {
-      const rate = { capacity, count, seconds };
-      cached = { ...rate, limits: buildLimits(policy, rate) };
-    }
-    return cached.limits;
-  };
-
+  const limitsOf = cacheLastLimits(policy);
   return (argv, client) => {
     if (argv.length < 5 || argv.length > 6) return cellError(USAGE);
     const notInteger = argv.find((text, index) => index >= 2 && !isInteger(text));
@@ -65,8 +55,21 @@ export function createThrottleCommand(
       limits: limitsOf(Number(maxBurst) + 1, count, seconds),
     };
     const reply = (decision: Decision) => encodeReply(decision, count / seconds);
+    // A check that memory can decide needs no promise.
     const decision = isRefund ? undefined : CHECK_NOW.run(limiter, request, caller);
     return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
+  };
+}
+
+/** Most calls repeat the rate of the call before. The limiter need not compile the same `limits` object again. */
+function cacheLastLimits(policy: string) {
+  let cached: (Rate & { readonly limits: readonly Limit[] }) | undefined;
+  return (capacity: number, count: number, seconds: number) => {
+    if (cached?.capacity !== capacity || cached.count !== count || cached.seconds !== seconds) {
+      const rate = { capacity, count, seconds };
+      cached = { ...rate, limits: buildLimits(policy, rate) };
+    }
+    return cached.limits;
   };
 }
 

@@ -11,8 +11,9 @@ const ARGUMENT_OVERHEAD = 16;
 /** The commands since MULTI. Each is its name, followed by its arguments. */
 interface Queue {
   readonly commands: string[][];
-  /** Includes rejected commands. */
+  /** What the client has sent, including rejected commands. MAX_QUEUE_SIZE bounds it. */
   size: number;
+  /** What the queued commands take, for the connection's memory budget. */
   memoryBytes: number;
   /** Set if a command was rejected. EXEC then runs nothing. */
   isAborted: boolean;

@@ -151,15 +151,7 @@ export class RatelimitImport {
   ): DescriptorRule[] {
     const converted: DescriptorRule[] = [];
     for (const [index, rule] of rules.entries()) {
-      const name = rule.value ? `${rule.key}_${rule.value}` : rule.key;
-      const path = [...parent.path, "descriptors", index];
-      converted.push(
-        this.#convertRule(
-          rule,
-          { label: `${parent.label}.${name}`, file: parent.file, path },
-          draft,
-        ),
-      );
+      converted.push(this.#convertRule(rule, positionBelow(parent, rule, index), draft));
     }
     return converted;
   }
@@ -241,6 +233,12 @@ export class RatelimitImport {
     this.#policies.set(name, options);
     return name;
   }
+}
+
+function positionBelow(parent: Position, { key, value }: RatelimitRule, index: number): Position {
+  const name = value ? `${key}_${value}` : key;
+  const path = [...parent.path, "descriptors", index];
+  return { label: `${parent.label}.${name}`, file: parent.file, path };
 }
 
 /** Turns the names of limits in `replaces` into those of their policies, and drops empty lists. */

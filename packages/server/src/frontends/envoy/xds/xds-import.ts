@@ -70,6 +70,7 @@ function importRule(
 
 /**
  * Removes each invalid rule from `root`. If only its limit is invalid, the rule stays, and so do the rules below it.
+ * Each round removes at least one rule or limit, or throws, so the loop ends.
  */
 function pruneUntilValid(root: RuleData & { domain: string }, skip: Skip): RatelimitFile {
   for (;;) {

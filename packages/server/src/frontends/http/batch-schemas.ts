@@ -1,0 +1,65 @@
+// The request and the response of POST /v1/batch, for validation and for the OpenAPI document.
+
+import * as v from "valibot";
+import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
+import { problemDetails } from "../../base/problem.ts";
+import { CALLS } from "../../calls/calls.ts";
+import { boundedList } from "../../calls/requests.ts";
+import { catalogSchema } from "./catalog.ts";
+
+const MAX_CALLS = 100;
+
+/** With a shorter timeout, a client would take the wait for a permit for an outage, and might allow the request. */
+export const MIN_TIMEOUT_TO_WAIT_MS = 200;
+
+const batchItem = v.strictObject({
+  method: about(v.string("the name of a method"), {
+    enum: [...Object.keys(CALLS), "guard"],
+    description: "guard is reserve if the limits of the key have permits, and otherwise check",
+  }),
+  body: about(
+    v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
+    {
+      type: "object",
+      description: "The body of the method's own route",
+    },
+  ),
+});
+
+export const batchBody = resource("BatchRequest", {
+  calls: boundedList(batchItem, MAX_CALLS, "calls"),
+  catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
+  ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
+  timeoutMs: optionalOf(
+    v.number("a number"),
+    `The caller's timeout. From ${MIN_TIMEOUT_TO_WAIT_MS} on, guard waits up to 50 ms for a permit`,
+  ),
+});
+
+const anyObject = about(
+  v.custom<object>(() => true),
+  { type: "object" },
+);
+
+const callOutcome = v.strictObject({
+  result: optionalOf(v.unknown(), "The return value of the library's method"),
+  overrides: v.optional(
+    listOf(
+      v.nullable(anyObject),
+      "For each request: the limits of its key's override, or its own, as describe() of the library returns " +
+        "them, or null. Absent if all are null.",
+    ),
+  ),
+  problem: v.optional(problemDetails),
+  headers: optionalOf(v.record(text(), text()), "The rate-limit headers of the decision"),
+  denial: optionalOf(v.unknown(), "The problem details that a middleware sends"),
+});
+
+export const batchResponse = resource("BatchResponse", {
+  answers: listOf(callOutcome),
+  catalog: v.optional(catalogSchema),
+});
+
+export type CallOutcome = v.InferOutput<typeof callOutcome>;
+export type BatchItem = v.InferOutput<typeof batchItem>;
+export type BatchOptions = Omit<v.InferOutput<typeof batchBody>, "calls">;
