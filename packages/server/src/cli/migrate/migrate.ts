@@ -49,16 +49,32 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   const databases = await openDatabases(
     from ? resolve(directory, from) : directoryWithoutRedis(settings, source),
   );
+  const warn = (warning: string) => reportWarnings([warning], stderr);
+  await migrateAndClose(databases, settings, warn, context);
+
+  warnOfCoordinations(settings, warn);
+  stdout.write(`Migrated to ${redactUrl(settings.store)}.\n`);
+  return EXIT.ok;
+}
+
+async function migrateAndClose(
+  databases: readonly Database[],
+  settings: Configuration,
+  warn: Target["warn"],
+  context: Context,
+): Promise<void> {
   const { prefix } = settings.redis;
   const redis = connectRedis(settings.store, toRedisOptions(settings.redis));
   const redisLog = new ThroughRedis(redis, prefix, NODE, systemTimers);
-  const warn = (warning: string) => reportWarnings([warning], stderr);
+
   try {
     // Fail early if Redis is unreachable, or denies access to the prefix.
     await redis.send(`${prefix}:{ping}`, ["MGET", `${prefix}:{ping}`], CONNECT_TIMEOUT_MS);
     for (const database of databases) {
       await migrateDatabase(database, redisLog, { redis, prefix, warn }, context);
     }
+
+    // Only a complete migration is marked.
     for (const { path } of databases) {
       await writeFile(join(dirname(path), MIGRATED), `${systemTimers.timestamp()}\n`);
     }
@@ -70,10 +86,6 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   } finally {
     await Promise.all([redisLog, ...databases].map((open) => open.close()));
   }
-
-  warnOfCoordinations(settings, warn);
-  stdout.write(`Migrated to ${redactUrl(settings.store)}.\n`);
-  return EXIT.ok;
 }
 
 /** @throws CommandError if the directory has no data, or a service still counts in it. */
@@ -110,30 +122,32 @@ async function migrateDatabase(
 ): Promise<void> {
   const saved = new SavedChanges(database);
   const log = await saved.read();
-  const changes = log ? await moveChanges(log, redisLog, target.warn) : 0;
-  stdout.write(`${database.path}\n  changes in Redis: ${changes}\n`);
-  // The log may have adopted the secret of Redis.
-  if (log && !database.isInUse) await saved.save(log);
+  const moved = log ? await moveChanges(log, redisLog, target.warn) : undefined;
+  stdout.write(`${database.path}\n  changes in Redis: ${moved?.changes ?? 0}\n`);
+
+  // With the same secret, both logs belong to one deployment.
+  if (log && moved && !database.isInUse) {
+    log.secret = moved.secret;
+    await saved.save(log);
+  }
 
   const { added, known } = await moveCounts(database, target);
   stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
 }
 
 /**
- * Adds the changes to Redis, which ignores those that it already has, and returns their number. Both logs end up with
- * the same secret, so that they belong to one deployment: that of Redis, if it has one.
+ * Adds the changes to Redis, which ignores those that it already has. Returns their number, and the secret of the log
+ * in Redis. If that has none yet, it gets the secret of `log`.
  */
 async function moveChanges(
   log: ChangeLog,
   redisLog: ThroughRedis,
   warn: Target["warn"],
-): Promise<number> {
+): Promise<{ changes: number; secret: string }> {
   const head = await redisLog.read(log.digest, 0);
-  if (head.secret === "") {
-    await redisLog.write({ head: { ...head, secret: log.secret }, added: [], removed: [] });
-  } else {
-    log.secret = head.secret;
-  }
+  const secret = head.secret || log.secret;
+  if (head.secret === "")
+    await redisLog.write({ head: { ...head, secret }, added: [], removed: [] });
 
   // The nodes would take changes from before the compaction for deleted ones.
   const changes = log.changes.filter(({ at }) => at > head.compactedAt);
@@ -148,7 +162,7 @@ async function moveChanges(
     const isWritten = await redisLog.write({ added, removed: [] });
     if (!isWritten) throw new Error("the change log in Redis was replaced");
   }
-  return changes.length;
+  return { changes: changes.length, secret };
 }
 
 /** Warns about policies that will not use the migrated counts as the user may expect. */

@@ -109,6 +109,7 @@ function isOverLimit({ isDenied, decision, alternative }: DescriptorCall): boole
   return isDenied || Boolean(decision?.shadow) || alternative === "exhausted";
 }
 
+/** A "plain" name has only the values of the rules. A "detailed" one has the sent values, where rules ask for them. */
 function buildName(
   domain: string,
   entries: DescriptorEntry[],
@@ -124,9 +125,16 @@ function buildName(
     return value === "" ? key : `${key}_${value}`;
   });
 
-  // So far the name has a character for each byte. Those bytes are UTF-8.
-  const bytes = [domain, ...segments].join(".").slice(0, MAX_NAME_LENGTH);
-  const name = Buffer.from(bytes, "latin1").toString();
+  return normalizeName([domain, ...segments].join("."));
+}
+
+/**
+ * Decodes and escapes a name, and keeps the segments that become labels: "edge.ip_10.0.0.1.path_a.b" gives
+ * "edge.ip_10_0_0_1.path_a".
+ * @param bytes UTF-8, with a character for each byte.
+ */
+function normalizeName(bytes: string): string {
+  const name = Buffer.from(bytes.slice(0, MAX_NAME_LENGTH), "latin1").toString();
   const escaped = name.replace(IPV4_OR_SEPARATOR, (text) => text.replace(/\D/g, "_"));
   return escaped.split(".", 3).join(".").replace(/\.+$/, "");
 }

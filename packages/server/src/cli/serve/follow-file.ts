@@ -1,7 +1,7 @@
 // Loads the configuration again whenever one of its files changes.
 //
-// A file that has just changed may be half written. Such a load is applied with `mayBeCut`, and once more without it
-// when the files have settled.
+// A file that has just changed may be half written, and still be valid. Such a load is applied with `mayBeCut`, which
+// rejects it if settings have vanished. When the files have stopped changing, it is applied again without that flag.
 
 import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
@@ -29,22 +29,24 @@ export function followFile(
   const queue = createQueue();
   /** The latest load, while its files may be half written. */
   let unsettled: Reloaded | undefined;
-  /** At most one load waits in the queue. It runs for the latest trigger. */
-  let isLoadQueued = false;
-  let latestTrigger: Trigger = "request";
+  /** Set while a load waits in the queue. At most one does, and it runs for the latest trigger. */
+  let queued: { trigger: Trigger } | undefined;
 
   function scheduleLoad(trigger: Trigger): void {
-    latestTrigger = trigger;
-    if (isLoadQueued) return;
-    isLoadQueued = true;
-    queue(loadAndApply);
+    if (queued !== undefined) {
+      queued.trigger = trigger;
+      return;
+    }
+    const next = { trigger };
+    queued = next;
+    queue(() => loadAndApply(next.trigger));
   }
 
-  async function loadAndApply(): Promise<void> {
-    isLoadQueued = false;
+  async function loadAndApply(trigger: Trigger): Promise<void> {
+    queued = undefined;
     unsettled = undefined;
 
-    const loaded = await load(latestTrigger).catch(toProblems);
+    const loaded = await load(trigger).catch(toProblems);
     if (loaded.mayBeCut) unsettled = loaded;
     await apply(loaded);
   }
@@ -64,7 +66,8 @@ export function followFile(
   }
 
   async function applySettled(): Promise<void> {
-    if (unsettled !== undefined && !isLoadQueued) await apply({ ...unsettled, mayBeCut: false });
+    if (unsettled !== undefined && queued === undefined)
+      await apply({ ...unsettled, mayBeCut: false });
   }
 
   const stop = watchFiles(
