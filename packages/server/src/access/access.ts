@@ -1,4 +1,7 @@
 // Identifies callers, and rejects calls without the permission. It never logs a token or puts one into an error.
+//
+// A caller is known by its token, or else by its client certificate, or else it is anonymous. A service whose access is
+// not configured is "open": it reads no tokens, and takes admin calls only from its own machine.
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -106,20 +109,27 @@ export class Access {
       return anonymous;
     }
 
-    const last = this.#lastIdentified.get(socket);
-    // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
-    if (last?.headers === headers) return last.caller;
-    const { authorization = "" } = headers;
-    if (last !== undefined && isSameSecret(last.headers.authorization ?? "", authorization)) {
-      last.headers = headers;
-      return last.caller;
-    }
+    const known = this.#recall(socket, headers);
+    if (known !== undefined) return known;
 
-    const token = isOpen ? undefined : readBearerToken(authorization);
+    const token = isOpen ? undefined : readBearerToken(headers.authorization ?? "");
     const caller = this.#authenticate(token, certificateNames(socket));
     this.#lastIdentified.set(socket, { headers, caller });
     this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
     return caller;
+  }
+
+  /** Returns the last caller of a connection, if the credentials are the same. */
+  #recall(socket: Socket, headers: Headers): Caller | undefined {
+    const last = this.#lastIdentified.get(socket);
+    if (last === undefined) return undefined;
+    // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
+    if (last.headers === headers) return last.caller;
+    if (!isSameSecret(last.headers.authorization ?? "", headers.authorization ?? ""))
+      return undefined;
+
+    last.headers = headers;
+    return last.caller;
   }
 
   /** Returns whether the calls of a connection are accepted without a token. */
