@@ -17,8 +17,11 @@ export class DenialSample {
   /** In the order of time. */
   readonly #entries = new Set<SampleEntry>();
   readonly #byKey = new Map<string, SampleEntry[]>();
-  /** The list of a key, once for each of its entries but the first. Those entries may be evicted, newest first. */
-  readonly #evictable: SampleEntry[][] = [];
+  /**
+   * For each repeated denial, oldest first: the list of its key in #byKey. After denials of A, B, A, A and B, it has
+   * the lists of A, A and B. So the newest repetition is always the last entry of the last list.
+   */
+  readonly #repetitions: SampleEntry[][] = [];
   #skipped = 0;
 
   constructor(capacity: number) {
@@ -51,7 +54,8 @@ export class DenialSample {
     if (this.#entries.size < this.#capacity) return true;
     if (this.#byKey.has(nameOf(policy, key))) return false;
 
-    const evicted = this.#evictable.pop()?.pop();
+    const ofLastRepeatedKey = this.#repetitions.pop();
+    const evicted = ofLastRepeatedKey?.pop();
     if (evicted === undefined) return false;
 
     this.#entries.delete(evicted);
@@ -70,7 +74,7 @@ export class DenialSample {
       this.#byKey.set(name, [entry]);
     } else {
       ofKey.push(entry);
-      this.#evictable.push(ofKey);
+      this.#repetitions.push(ofKey);
     }
   }
 

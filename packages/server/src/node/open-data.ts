@@ -32,19 +32,17 @@ export async function openData(
   const folder = ownFolderOf(settings);
   if (folder === undefined) return { database: undefined, counts: undefined, async close() {} };
 
-  const isStoreInjected = dependencies.store !== undefined;
-  const usesRedis = settings.store !== "memory";
-  const usesGossip = settings.peers !== undefined;
-  const isStandalone = !isStoreInjected && !usesRedis && !usesGossip;
-  const hasCountsInMemory = isStandalone || usesGossip;
+  const location = locateCounts(settings, dependencies);
 
   // If the folder cannot be created, the writers of counts, changes and history report that.
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
   const database = new Database(logger);
   const serviceName = `${hostname()} ${settings.host} ${settings.peers?.port ?? ""}`;
   await database.lockStart(folder);
-  await database.open(folder, serviceName, { isStandalone });
+  await database.open(folder, serviceName, { isStandalone: location === "memory" });
 
+  const hasCountsInMemory = location === "memory" || location === "gossip";
+  const isStoreInjected = dependencies.store !== undefined;
   let counts: SavedCounts | undefined;
   if (hasCountsInMemory && !settings.data.counts) {
     await database.eraseCounts();
@@ -53,7 +51,7 @@ export async function openData(
     await counts.load();
   }
 
-  if (usesRedis && !usesGossip && (await hasUnmigratedCounts(database, folder))) {
+  if (location === "redis" && (await hasUnmigratedCounts(database, folder))) {
     logger.warn(
       {},
       `the counts in ${folder} are ignored, because store is set; run \`tidegate migrate\` to add them to Redis`,
@@ -78,6 +76,16 @@ export async function openData(
       }
     },
   };
+}
+
+/** Returns where the node keeps its counts. Gossip keeps them in memory, even if there is a Redis too. */
+function locateCounts(
+  { store, peers }: NodeSettings,
+  dependencies: NodeDependencies,
+): "gossip" | "redis" | "memory" | "injected store" {
+  if (peers !== undefined) return "gossip";
+  if (store !== "memory") return "redis";
+  return dependencies.store === undefined ? "memory" : "injected store";
 }
 
 async function hasUnmigratedCounts(database: Database, folder: string): Promise<boolean> {

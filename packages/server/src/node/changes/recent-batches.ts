@@ -79,12 +79,17 @@ export class RecentBatches {
     const edits = yield* batch.buildEdits(log, nowMs);
 
     // The log accepts no change from before its last compaction.
-    const overtaken = edits.filter((edit) => {
-      const last = log.latest(edit);
-      return last !== undefined && this.#late.has(last) && last.at < at && at > log.compactedAt;
-    });
+    const isTooOld = at <= log.compactedAt;
+    const repeated = isTooOld
+      ? []
+      : edits.filter((edit) => this.#wasMissedBy(log.latest(edit), batch));
 
-    const changes = yield* toChanges(log, overtaken, policies, nowMs);
+    const changes = yield* toChanges(log, repeated, policies, nowMs);
     return changes.map((change) => ({ ...change, at }));
+  }
+
+  /** Whether a change was made before a batch, but has arrived after it. */
+  #wasMissedBy(change: Change | undefined, batch: RecentBatch): boolean {
+    return change !== undefined && change.at < batch.at && this.#late.has(change);
   }
 }

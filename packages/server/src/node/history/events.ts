@@ -71,7 +71,8 @@ function findIncidents(sortedSpans: readonly Span[], nowMs: number): HistoryEven
     } else if (kind !== "node") {
       // The end of an outage may be recorded after the range, so its silence is measured up to the present.
       const until = hasEnded(span, nowMs) ? toIso(span.seenMs) : undefined;
-      if (outage !== undefined && at <= (outage.until ?? at)) {
+      if (outage !== undefined && lastsUntil(outage, at)) {
+        // The event now stands for several nodes, so it names none.
         outage.node = undefined;
         outage.until = laterEnd(outage.until, until);
       } else {
@@ -82,6 +83,11 @@ function findIncidents(sortedSpans: readonly Span[], nowMs: number): HistoryEven
     }
   }
   return events;
+}
+
+/** An outage without an end is still going on. */
+function lastsUntil({ until }: HistoryEvent, time: string): boolean {
+  return until === undefined || until >= time;
 }
 
 /** Undefined stands for an end that has not come yet. */
