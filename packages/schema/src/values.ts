@@ -117,9 +117,10 @@ export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
   const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]", ...keywords });
   return withRun(schema, (input, report) => {
     const value = parsePart(schema, input, report);
-    const got = describeKind(input);
-    const lacksUnit = value !== undefined && typeof input !== "string" && got !== "0";
-    if (lacksUnit) report({ path: [], expected, got, isValidInCode: true });
+    // Zero is the same in every unit.
+    const isZero = (input instanceof Unquoted ? input.value : input) === 0;
+    const lacksUnit = value !== undefined && typeof input !== "string" && !isZero;
+    if (lacksUnit) report({ path: [], expected, got: describeKind(input), isValidInCode: true });
     return value;
   });
 }
