@@ -54,12 +54,8 @@ export class LogReader {
   readonly #formats = new Set<string>();
   readonly #sources = new Set<string>();
   readonly #doubts = new Set<string>();
+  readonly #tally = new LineTally();
   #phase: ReaderPhase = { name: "sampling", sample: [] };
-  #lines = 0;
-  #skipped = 0;
-  /** The skipped lines that are requests. */
-  #unreadable = 0;
-  #firstSkipped: string | undefined;
   /** That of the first request. */
   #utcOffset: string | undefined;
 
@@ -86,7 +82,7 @@ export class LogReader {
   /** @throws RejectedLog if the log has no requests, or too many unreadable ones. */
   finish(): Log {
     if (this.#phase.name === "sampling") this.#endSampling(this.#phase.sample);
-    this.#validate();
+    this.#tally.validate(this.#requests.length);
 
     const sorted = this.#requests.finish();
     const hasDates = sorted.startMs >= MIN_DATE_MS;
@@ -95,9 +91,7 @@ export class LogReader {
       ...sorted,
       start: hasDates ? formatInstant(sorted.startMs, this.#utcOffset ?? "Z") : undefined,
       format: [...this.#formats].join(" and ") + wrappers,
-      lines: this.#lines,
-      skipped: this.#skipped,
-      firstSkipped: this.#firstSkipped,
+      ...this.#tally.report(),
       doubts: this.#listDoubts(sorted),
     };
   }
@@ -108,7 +102,7 @@ export class LogReader {
     if (phase.name === "reading") {
       this.#read(line, phase.fields);
     } else if ("problem" in content && phase.sample.length === 0) {
-      this.#skip(line, content);
+      this.#tally.addSkipped(line, content);
     } else {
       phase.sample.push(line);
       if (phase.sample.length === SAMPLE_LINES || hasFixedFields(content)) {
@@ -129,42 +123,20 @@ export class LogReader {
   #read(line: LogLine, fields: ChosenFields): void {
     const { content, times, source } = line;
     if ("problem" in content) {
-      this.#skip(line, content);
+      this.#tally.addSkipped(line, content);
       return;
     }
     const request = readRequest(content.fields, fields, this.#doubts);
     if ("problem" in request) {
-      this.#skip(line, request);
+      this.#tally.addSkipped(line, request);
       return;
     }
 
-    this.#lines += 1;
+    this.#tally.addRead();
     for (let copy = 0; copy < times; copy += 1) this.#requests.add(request);
     this.#formats.add(content.format);
     if (source !== undefined) this.#sources.add(source);
     this.#utcOffset ??= readOffset(content.fields(fields.time));
-  }
-
-  #skip({ file, number }: LogLine, { problem, isRequest }: SkippedLine): void {
-    const isFirst = isRequest ? this.#unreadable === 0 : this.#skipped === 0;
-    if (isFirst) this.#firstSkipped = `line ${number}${file ? ` of ${file}` : ""} ${problem}`;
-
-    this.#lines += 1;
-    this.#skipped += 1;
-    if (isRequest) this.#unreadable += 1;
-  }
-
-  #validate(): void {
-    const firstSkipped = this.#firstSkipped;
-    const total = this.#requests.length + this.#unreadable;
-    if (total === 0) {
-      throw new RejectedLog(`has no requests${firstSkipped ? `; ${firstSkipped}` : ""}`);
-    }
-    if (this.#unreadable > MAX_UNREADABLE * total) {
-      throw new RejectedLog(
-        `has ${this.#unreadable} of ${this.#lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
-      );
-    }
   }
 
   #listDoubts({ durationMs }: SortedRequests): string[] {
@@ -178,6 +150,46 @@ export class LogReader {
       doubts.push("has only whole minutes, so a caller's requests in one minute count as a burst");
     }
     return doubts;
+  }
+}
+
+/** Counts the lines of a log, and remembers why some were skipped. */
+class LineTally {
+  #lines = 0;
+  #skipped = 0;
+  /** The skipped lines that are requests. */
+  #unreadable = 0;
+  #firstSkipped: string | undefined;
+
+  addRead(): void {
+    this.#lines += 1;
+  }
+
+  addSkipped({ file, number }: LogLine, { problem, isRequest }: SkippedLine): void {
+    // The first unreadable request replaces a harmless line as the example.
+    const isFirst = isRequest ? this.#unreadable === 0 : this.#skipped === 0;
+    if (isFirst) this.#firstSkipped = `line ${number}${file ? ` of ${file}` : ""} ${problem}`;
+
+    this.#lines += 1;
+    this.#skipped += 1;
+    if (isRequest) this.#unreadable += 1;
+  }
+
+  validate(readRequests: number): void {
+    const firstSkipped = this.#firstSkipped;
+    const total = readRequests + this.#unreadable;
+    if (total === 0) {
+      throw new RejectedLog(`has no requests${firstSkipped ? `; ${firstSkipped}` : ""}`);
+    }
+    if (this.#unreadable > MAX_UNREADABLE * total) {
+      throw new RejectedLog(
+        `has ${this.#unreadable} of ${this.#lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
+      );
+    }
+  }
+
+  report(): Pick<Log, "lines" | "skipped" | "firstSkipped"> {
+    return { lines: this.#lines, skipped: this.#skipped, firstSkipped: this.#firstSkipped };
   }
 }
 

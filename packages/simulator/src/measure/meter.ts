@@ -10,12 +10,11 @@ import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { createIdeal } from "./ideal.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
+import { ProgressReporter } from "./progress-reporter.ts";
 import type { RunSetup } from "./run-setup.ts";
 import { TimelineRecorder } from "./timeline-recorder.ts";
 
 const MAX_LISTED_KEYS = 100;
-/** Requests and events between two reports of progress. */
-const PROGRESS_STEPS = 1_000;
 
 /** Units requested, allowed by the configuration, and allowed by the ideal. */
 export interface Units {
@@ -50,10 +49,8 @@ export class Meter {
   readonly #timeline: TimelineRecorder;
   readonly #latency = new LatencyHistogram();
   readonly #sources = new Map<Source, number>();
-  /** Units by the second in which their request arrived. */
-  readonly #allowedBySecond = new Map<number, number>();
-  readonly #idealBySecond = new Map<number, number>();
-  #steps = 0;
+  readonly #seconds: UnitsBySecond;
+  readonly #progress: ProgressReporter;
   #requests = 0;
   #lostRequests = 0;
 
@@ -63,18 +60,21 @@ export class Meter {
     this.#streams = setup.scenario.traffic.map(({ name }) => {
       return { name, units: 0, allowedUnits: 0, idealUnits: 0 };
     });
+    this.#progress = new ProgressReporter(setup, time);
+    // If the ideal is compared with itself, no second is worse than the first, and a long log has millions of them.
+    this.#seconds = new UnitsBySecond(setup.isIdeal ? 1 : Number.POSITIVE_INFINITY);
     this.#timeline = new TimelineRecorder(setup.scenario);
     this.#sendToIdeal = createIdeal(setup, time, (request, decision) =>
       this.#answeredByIdeal(request, decision),
     );
-    time.onEvent = () => this.#countStep();
+    time.onEvent = () => this.#progress.countStep();
   }
 
   /** Counts a new request, and sends it to the ideal. */
   arrived(request: SimulatedRequest): void {
     const { key, units, stream } = request;
     this.#requests += 1;
-    this.#countStep();
+    this.#progress.countStep();
 
     const totals = this.#getOrAddKey(key);
     totals.requests += 1;
@@ -96,7 +96,7 @@ export class Meter {
       totals.allowedUnits += units;
       this.#streams[stream]!.allowedUnits += units;
       this.#timeline.addAllowed(request, answeredUs);
-      this.#addToSecond(this.#allowedBySecond, request);
+      this.#seconds.addAllowed(request);
     } else {
       countDenial(totals, atUs / 1_000);
       this.deniedKeys.add(key);
@@ -142,7 +142,7 @@ export class Meter {
       allowedUnits,
       idealUnits,
       allowedOverIdeal: idealUnits === 0 ? null : allowedUnits / idealUnits,
-      worstSecond: this.#findWorstSecond(),
+      worstSecond: this.#seconds.findWorst(),
       worstKeyOver: keys.reduce((max, totals) => Math.max(max, overshootOf(totals)), 0),
       deniedEarlyUnits: sum(keys.map(({ maxDeficit }) => maxDeficit)),
       falseDenials: {
@@ -169,35 +169,13 @@ export class Meter {
       totals.idealUnits += units;
       this.#streams[stream]!.idealUnits += units;
       this.#timeline.addAllowedByIdeal(request);
-      this.#addToSecond(this.#idealBySecond, request);
+      this.#seconds.addAllowedByIdeal(request);
     } else {
       totals.isWithinLimit = false;
     }
 
+    // In an exact replay there are no nodes, and the ideal answers the requests itself.
     if (this.#setup.isIdeal) this.answered(request, decision);
-  }
-
-  #countStep(): void {
-    if (this.#steps % PROGRESS_STEPS === 0) {
-      const { progress, startUs, scenario } = this.#setup;
-      progress?.(Math.min(Math.max(this.#time.nowUs - startUs, 0) / scenario.durationUs, 1));
-    }
-    this.#steps += 1;
-  }
-
-  #addToSecond(unitsBySecond: Map<number, number>, { atUs, units }: SimulatedRequest): void {
-    const second = Math.floor(atUs / 1e6);
-    // If the ideal is compared with itself, no second is worse than the first, and a long log has millions of them.
-    if (!this.#setup.isIdeal || second === 0) addTo(unitsBySecond, second, units);
-  }
-
-  #findWorstSecond(): WorstSecond {
-    const seconds = [0, ...this.#allowedBySecond.keys()].map((second) => {
-      const allowedUnits = this.#allowedBySecond.get(second) ?? 0;
-      const idealUnits = this.#idealBySecond.get(second) ?? 0;
-      return { second, allowedUnits, idealUnits, over: overshootOf({ allowedUnits, idealUnits }) };
-    });
-    return seconds.reduce((worst, next) => (next.over > worst.over ? next : worst));
   }
 
   #summarizeDenials(): ConfigurationReport["denied"] {
@@ -222,6 +200,40 @@ export class Meter {
       this.#keys.set(key, totals);
     }
     return totals;
+  }
+}
+
+/** The allowed units by the second in which their request arrived. */
+class UnitsBySecond {
+  readonly #recordedSeconds: number;
+  readonly #allowed = new Map<number, number>();
+  readonly #ideal = new Map<number, number>();
+
+  /** @param recordedSeconds later requests are ignored. */
+  constructor(recordedSeconds: number) {
+    this.#recordedSeconds = recordedSeconds;
+  }
+
+  addAllowed(request: SimulatedRequest): void {
+    this.#add(this.#allowed, request);
+  }
+
+  addAllowedByIdeal(request: SimulatedRequest): void {
+    this.#add(this.#ideal, request);
+  }
+
+  findWorst(): WorstSecond {
+    const seconds = [0, ...this.#allowed.keys()].map((second) => {
+      const allowedUnits = this.#allowed.get(second) ?? 0;
+      const idealUnits = this.#ideal.get(second) ?? 0;
+      return { second, allowedUnits, idealUnits, over: overshootOf({ allowedUnits, idealUnits }) };
+    });
+    return seconds.reduce((worst, next) => (next.over > worst.over ? next : worst));
+  }
+
+  #add(sums: Map<number, number>, { atUs, units }: SimulatedRequest): void {
+    const second = Math.floor(atUs / 1e6);
+    if (second < this.#recordedSeconds) addTo(sums, second, units);
   }
 }
 

@@ -11,6 +11,10 @@ import type { ConfigurationReport, Report, Timeline } from "./report.ts";
 const MARGIN = { left: 62, right: 12, top: 26, bottom: 28 };
 const PLOT_HEIGHT = 196;
 const LABEL_GAP = 8;
+/** Text stands on its baseline. This much lower, it is centred on a grid line. */
+const HALF_TEXT_HEIGHT = 4;
+/** From the point where the requested rate leaves the chart to the note about it. */
+const NOTE_OFFSET = { x: 10, y: 14 };
 const TIME_LABEL_WIDTH = 70;
 const MAX_TIME_TICKS = 10;
 const RATE_TICKS = 4;
@@ -42,6 +46,8 @@ interface ChartInterval {
 
 type Series = "requested" | "allowed" | "ideal";
 
+type RateOf = (interval: ChartInterval) => number;
+
 interface ScaledPlot extends Plot {
   /** Returns the y coordinate of a rate. */
   readonly y: (rate: number) => number;
@@ -72,12 +78,9 @@ export function drawChart(
     `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeHtml(description)}">`,
     `<clipPath id="${id}"><rect x="${left}" y="${top}" width="${right - left}" height="${PLOT_HEIGHT}"/></clipPath>`,
     ...faultNames.map((faultName) => markFault(faultName, plot)),
-    `<text x="${left - LABEL_GAP}" y="${top - LABEL_GAP}" text-anchor="end">units/s</text>`,
+    drawLabel("units/s", left - LABEL_GAP, top - LABEL_GAP, "end"),
     ...createTicks(maxRate, RATE_TICKS).map((rate) => drawGridLine(rate, plot)),
-    ...timeTicks.map(
-      ({ ms, label }) =>
-        `<text x="${x(ms)}" y="${height - LABEL_GAP}" text-anchor="middle">${label}</text>`,
-    ),
+    ...timeTicks.map(({ ms, label }) => drawLabel(label, x(ms), height - LABEL_GAP, "middle")),
     `<g clip-path="url(#${id})">`,
     ...drawSeries(intervals, plot, report),
     drawCutOffNote(intervals, topRate, plot),
@@ -123,22 +126,16 @@ function maxOf(intervals: readonly ChartInterval[], series: Series): number {
 /** Draws each series as steps, and shades the gaps between them. Later paths cover earlier ones. */
 function drawSeries(
   intervals: readonly ChartInterval[],
-  { x, y }: ScaledPlot,
+  plot: ScaledPlot,
   report: Report,
 ): string[] {
-  const line = (style: string, rateOf: (interval: ChartInterval) => number) => {
-    const steps = intervals.map((interval, index) => {
-      return `${index === 0 ? "M" : "L"}${x(interval.fromMs)} ${y(rateOf(interval))}H${x(interval.untilMs)}`;
-    });
-    return `<path class="${style}" d="${steps.join("")}"/>`;
-  };
+  const line = (style: string, rateOf: RateOf) =>
+    drawPath(style, traceSteps(intervals, rateOf, plot));
   const shade = (style: string, a: Series, side: "above" | "below", b: Series) => {
-    const boxes = intervals
-      .filter((rates) => (side === "above" ? rates[a] > rates[b] : rates[a] < rates[b]))
-      .map(({ fromMs, untilMs, ...rates }) => {
-        return `M${x(fromMs)} ${y(rates[a])}H${x(untilMs)}V${y(rates[b])}H${x(fromMs)}Z`;
-      });
-    return `<path class="${style}" d="${boxes.join("")}"/>`;
+    const gaps = intervals.filter((rates) =>
+      side === "above" ? rates[a] > rates[b] : rates[a] < rates[b],
+    );
+    return drawPath(style, gaps.map((interval) => traceBox(interval, a, b, plot)).join(""));
   };
 
   const paths = report.isReplay ? [shade("denied", "requested", "above", "allowed")] : [];
@@ -157,6 +154,30 @@ function drawSeries(
   return [...paths, line("ideal", ({ ideal }) => ideal), line("allowed", ({ allowed }) => allowed)];
 }
 
+function drawPath(style: string, commands: string): string {
+  return `<path class="${style}" d="${commands}"/>`;
+}
+
+/** Returns the commands of a path that is level within each interval. */
+function traceSteps(
+  intervals: readonly ChartInterval[],
+  rateOf: RateOf,
+  { x, y }: ScaledPlot,
+): string {
+  const steps = intervals.map((interval, index) => {
+    const command = index === 0 ? "M" : "L";
+    return `${command}${x(interval.fromMs)} ${y(rateOf(interval))}H${x(interval.untilMs)}`;
+  });
+  return steps.join("");
+}
+
+/** Returns the commands of a path around the gap between two series in one interval. */
+function traceBox(interval: ChartInterval, a: Series, b: Series, { x, y }: ScaledPlot): string {
+  const left = x(interval.fromMs);
+  const right = x(interval.untilMs);
+  return `M${left} ${y(interval[a])}H${right}V${y(interval[b])}H${left}Z`;
+}
+
 /** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */
 function drawCutOffNote(intervals: readonly ChartInterval[], topRate: number, plot: Plot): string {
   const firstCut = intervals.find(({ requested }) => requested > topRate);
@@ -165,8 +186,10 @@ function drawCutOffNote(intervals: readonly ChartInterval[], topRate: number, pl
   const note = `↑ requested: up to ${formatRate(maxOf(intervals, "requested"))}/s`;
   const cutX = plot.x(firstCut.fromMs);
   const isInRightHalf = cutX > (plot.left + plot.right) / 2;
-  const position = isInRightHalf ? `x="${cutX - 10}" text-anchor="end"` : `x="${cutX + 10}"`;
-  return `<text class="beyond" ${position} y="${plot.top + 14}">${note}</text>`;
+  const position = isInRightHalf
+    ? `x="${cutX - NOTE_OFFSET.x}" text-anchor="end"`
+    : `x="${cutX + NOTE_OFFSET.x}"`;
+  return `<text class="beyond" ${position} y="${plot.top + NOTE_OFFSET.y}">${note}</text>`;
 }
 
 /** Draws an invisible area over an interval, with its rates as a tooltip. */
@@ -181,8 +204,12 @@ function drawTooltip(interval: ChartInterval, { top, height, x }: Plot, report: 
 }
 
 function drawGridLine(rate: number, { left, right, y }: ScaledPlot): string {
-  const line = `<path class="grid" d="M${left} ${y(rate)}H${right}"/>`;
-  return `${line}<text x="${left - LABEL_GAP}" y="${y(rate) + 4}" text-anchor="end">${formatRate(rate)}</text>`;
+  const line = drawPath("grid", `M${left} ${y(rate)}H${right}`);
+  return line + drawLabel(formatRate(rate), left - LABEL_GAP, y(rate) + HALF_TEXT_HEIGHT, "end");
+}
+
+function drawLabel(text: string, x: number, y: number, anchor: "middle" | "end"): string {
+  return `<text x="${x}" y="${y}" text-anchor="${anchor}">${text}</text>`;
 }
 
 function formatRate(rate: number): string {
